@@ -11,8 +11,9 @@ from collections.abc import (
     Mapping,
     Sequence,
 )
+from contextlib import AbstractAsyncContextManager
 from pathlib import Path, PurePosixPath
-from typing import Protocol, TypeVar
+from typing import NamedTuple, Protocol, TypeVar
 
 from google.protobuf.message import Message
 from msgspec import Struct
@@ -41,6 +42,9 @@ class VolumeUser(Struct, frozen=True, kw_only=True):
 
 
 User = TypeVar("User", bound=VolumeUser)
+
+StageFiller = Callable[[Path], Awaitable[Sequence[str]]]
+"""Makes the directory `new` in the stage that it gets, with the files of a volume. Returns warnings."""
 
 IMPORT = "import"
 """The cause of a restore whose files come from a swarm."""
@@ -92,6 +96,18 @@ class SetAside(Struct, frozen=True):
     at_ns: int
     cause: str
     bytes: int = -1
+
+
+class FilesToSave(NamedTuple):
+    """What a backup reads: a `directory`, `without` some paths in it, and with copies that stand in for the `staged`.
+
+    `unsaved` says why a database is left out, with the remedy.
+    """
+
+    directory: Path
+    without: Collection[str] = ()
+    staged: Mapping[str, Path] = {}
+    unsaved: str = ""
 
 
 class NodeVolumes(Protocol):
@@ -194,17 +210,23 @@ class NodeVolumes(Protocol):
         """Say what `remove` would do with the files of a volume."""
         ...
 
-    def back_up(self, name: str, without: Collection[str] = ()) -> AsyncGenerator[bytes, None]:
-        """Yield the volume's files as a tar archive. Raises `NotFound`.
+    def back_up(self, name: str) -> AsyncGenerator[bytes, None]:
+        """Yield the volume's files as a tar archive. Raises `NotFound`."""
+        ...
 
-        `without` are paths from the volume's top, such as `db/app.db-wal`. They are left out, and may change meanwhile.
+    def at_one_moment(
+        self, name: str, without: Collection[str] = (), *, is_database: bool = False, next_ns: int = 0
+    ) -> AbstractAsyncContextManager[FilesToSave]:
+        """Give the volume's files to a backup, each database as of one moment. `SaveBackup` describes the options.
+
+        Raises `NotFound`, and refuses a volume that is lost.
         """
         ...
 
     async def restore(
         self,
         name: str,
-        archive: AsyncIterator[bytes],
+        files: AsyncIterator[bytes] | StageFiller,
         uses: int | None,
         *,
         cause: str = "restore",
@@ -213,7 +235,7 @@ class NodeVolumes(Protocol):
         size: int = 0,
         mark: VolumeMark | None = None,
     ) -> Sequence[str]:
-        """Replace the volume's files by those of a tar archive, or leave them as they are if that fails.
+        """Replace the volume's files by those of a tar archive or a `StageFiller`, or leave them if that fails.
 
         It gets the id of `mark`, or else of the told volume, and a generation and a stamp above those and its own.
 

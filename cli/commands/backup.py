@@ -9,10 +9,13 @@ import click
 from click import echo
 
 from cli.app import print_error, print_notes, print_warnings, run
+from cli.backup_coverage import show_coverage
+from cli.backup_files import copy_files, list_files
 from cli.dependent_restarts import DependentRestarts, no_restart_option
 from cli.destination_file import DESTINATION_FILE, DestinationFile
 from cli.docker_compat import DockerCompatGroup
 from cli.options import example
+from cli.risk_option import accept_risk_option
 from cli.show.jsonable import json_array
 from covey.backups.io.catalog import Catalog
 from covey.client.backups import BackupClient, BackupSteps
@@ -33,7 +36,11 @@ _PASSWORD_BYTES_MAX = 1_024
 
 @click.group(cls=DockerCompatGroup)
 def backup() -> None:
-    """Manage the scheduled backups of volumes and databases. Enable them for a service with --backup."""
+    """Manage the scheduled backups of volumes and databases. They begin once there is a destination."""
+
+
+backup.add_command(list_files)
+backup.add_command(copy_files)
 
 
 def _follow(host: Host, call: Callable[[BackupClient], BackupSteps]) -> None:
@@ -58,18 +65,29 @@ def _follow(host: Host, call: Callable[[BackupClient], BackupSteps]) -> None:
     epilog=example("covey secret create backups restic.env", "covey backup destination backups"),
 )
 @click.argument("secret", required=False)
-@click.option("--rm", "remove", is_flag=True, help="Unset the destination. Existing backups are kept.")
+@click.option(
+    "--rm",
+    "remove",
+    is_flag=True,
+    help="Unset the destination, which ends the default schedules. Existing backups are kept.",
+)
 @click.pass_obj
 def destination(host: Host, secret: str | None, remove: bool) -> None:
     """Set the secret that configures where backups are stored, or show the current destination.
 
     The secret has lines with RESTIC_REPOSITORY, RESTIC_PASSWORD and the keys of the storage: S3, SFTP or a REST server.
     The leader checks that it can write there. Keep a copy of the secret outside the cluster.
+
+    From then on, the cluster's state and images are saved hourly, and the volumes of services nightly. The command lists
+    what is saved and what is not, on standard error. To change the schedules, see --backup of services, and --backup and
+    --volume-backup of `covey cluster update`.
     """
     if secret is not None and (remove or not secret):
         raise click.UsageError("give either the name of a secret or --rm")
     if secret or remove:
         _follow(host, lambda client: client.set_destination(secret or ""))
+        if secret:
+            show_coverage(host)
         return
 
     async def work() -> str:
@@ -81,6 +99,7 @@ def destination(host: Host, secret: str | None, remove: bool) -> None:
             "the cluster has no backup destination; set one with `covey backup destination SECRET`"
         )
     echo(address)
+    show_coverage(host)
 
 
 @backup.command(
@@ -209,12 +228,24 @@ async def _wait_for_attempts(client: BackupClient, asked: Sequence[BackupSeries]
                 failed += 1
                 gone = f"{slot_name(before.source)} no longer uses that data, or its backups were disabled"
                 print_error(f"{source_text(before.source)}: {gone if now is None else now.error}")
+            elif now.skipped:
+                print_notes(_skip_notes(now))
             else:
                 echo(f"{now.id}:{now.good_id}")
                 print_warnings(_findings(before, now))
+                if now.unsaved is not None:
+                    failed += 1
+                    print_error(f"{source_text(now.source)}: {now.unsaved.text}")
         if waiting and not await poll.again():
             raise FailedPrecondition("the backups are still queued; `covey backup ls` shows the running ones")
     return failed
+
+
+def _skip_notes(series: BackupSeries) -> list[str]:
+    """That a good dump stands for the files needs no note."""
+    if series.source.volume:
+        return []
+    return [f"the files of {slot_name(series.source)} are saved in place of its dump: {series.skipped}"]
 
 
 def _findings(before: BackupSeries, now: BackupSeries) -> Iterator[str]:
@@ -234,7 +265,7 @@ def _findings(before: BackupSeries, now: BackupSeries) -> Iterator[str]:
 @backup.command(
     epilog=example(
         "covey backup restore shop_files --node w2",
-        "covey backup restore shop_db --into staging_db",
+        "covey backup restore --force shop_db --into staging_db",
         "covey backup restore shop_mysql --command 'mysql shop'",
         "covey backup restore cluster.images",
         "covey backup restore --force shop_files.1.shop_uploads.3fa81c09d2:5e0c77ab",
@@ -256,13 +287,16 @@ def _findings(before: BackupSeries, now: BackupSeries) -> Iterator[str]:
 @click.option(
     "--into",
     metavar="SERVICE[.SLOT]",
-    help="Restore into this stopped service, and leave the original unchanged. Volumes are matched by their paths.",
+    help="Restore into this service, which is stopped meanwhile, and leave the original unchanged.",
 )
-@click.option("-f", "--force", is_flag=True, help="Replace existing data. The service must be stopped.")
+@click.option(
+    "-f", "--force", is_flag=True, help="Replace existing data. Without --into, stop the service first."
+)
 @click.option(
     "--no-keep", is_flag=True, help="Delete the replaced files instead of moving them to the trash."
 )
 @no_restart_option
+@accept_risk_option
 @click.pass_obj
 def restore(
     host: Host,

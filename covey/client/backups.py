@@ -4,6 +4,7 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 
 from covey.derived.recovery_plan import RecoveryPlan
+from covey.model.backup_coverage import CoveredData
 from covey.model.backups import SeriesEntry
 from covey.model.objects import BackupSeries
 from covey.v1 import backups_pb2 as pb
@@ -37,10 +38,27 @@ class BackupClient:
 
         return await retry_unavailable(read)
 
+    async def coverage(self) -> list[CoveredData]:
+        """Return the data that the schedules save, and the data of services that they do not."""
+
+        async def read() -> list[CoveredData]:
+            pages = self._channel.stream(Calls.list_backup_coverage, pb.ListBackupCoverageRequest())
+            return [from_message(each, CoveredData) async for page in pages for each in page.data]
+
+        return await retry_unavailable(read)
+
     async def listed(self, names: Sequence[str] = ()) -> list[SeriesEntry]:
         """Ask the destination for all series, or for those of these services, with their whole backups."""
         answers = self._channel.stream(Calls.list_backups, pb.ListBackupsRequest(names=names))
         return [from_message(each.series, SeriesEntry) async for each in answers]
+
+    def list_files(self, name: str, path: bytes) -> AsyncGenerator[pb.ListBackupFilesResponse, None]:
+        """List the files at and below a path, in the backups that a name means; all of them without a path."""
+        return self._channel.stream(Calls.list_backup_files, pb.BackupFilesRequest(name=name, path=path))
+
+    def read_files(self, name: str, path: bytes) -> AsyncGenerator[pb.ReadBackupFilesResponse, None]:
+        """Read one file, folder or dump of a backup, as a tar archive."""
+        return self._channel.stream(Calls.read_backup_files, pb.BackupFilesRequest(name=name, path=path))
 
     async def run(self, service: str | None) -> list[BackupSeries]:
         """Ask for backups of a service, or with None of the cluster itself.

@@ -24,7 +24,10 @@ from .services.schedules import schedule_text
 from .specs import BackupPolicy, ServiceSpec
 
 VOLUME_FILE, DUMP_FILE, STATE_FILE, IMAGES_FILE = "volume.tar", "dump", "state", "images.tar"
-"""The snapshot of a backup contains a single file, which has one of these names."""
+"""The names of the single file in a snapshot. Only releases up to 0.8.0 have saved volumes as one."""
+
+VOLUME_TREE = "volume"
+"""The folder in a snapshot that has the files of a volume."""
 
 STATE, IMAGES = BackupSource(place="state"), BackupSource(place="images")
 """The sources of the cluster's own series."""
@@ -74,6 +77,9 @@ class Backup(Struct, frozen=True):
 
     - `path`: where the task had mounted the volume.
     - `partial`: the files of a database were left out, because a dump has their data.
+    - `is_tree`: the snapshot has the files (`VOLUME_TREE`), and not an archive of them (`VOLUME_FILE`).
+    - `consistent`: each database in it is of one moment. Releases up to 0.8.0 did not see to that.
+    - `lacks_database`: a database could not be saved, and was left out.
     """
 
     id: str = ""
@@ -93,6 +99,9 @@ class Backup(Struct, frozen=True):
     task_id: str = ""
     marks: tuple[VolumeMark, ...] = ()
     keeps_through: int = 0
+    is_tree: bool = False
+    consistent: bool = False
+    lacks_database: bool = False
 
 
 class SeriesEntry(Struct, frozen=True):
@@ -184,7 +193,8 @@ def series_by_copy(all_series: Iterable[BackupSeries], volumes: Iterable[Volume]
     """
     by_id = defaultdict[str, list[BackupSeries]](list)
     for series in all_series:
-        for id in () if series.has_ended and series.is_partial else series.source.lineages:
+        is_replaced = series.skipped or (series.has_ended and series.is_partial)
+        for id in () if is_replaced else series.source.lineages:
             by_id[id].append(series)
     return {each.id: _deciding_series(by_id[each.id]) for each in volumes if each.id in by_id}
 

@@ -30,6 +30,34 @@ class ListBackupSeriesResponse(_message.Message):
     series: _containers.RepeatedCompositeFieldContainer[_objects_pb2.BackupSeries]
     def __init__(self, series: _Optional[_Iterable[_Union[_objects_pb2.BackupSeries, _Mapping]]] = ...) -> None: ...
 
+class ListBackupCoverageRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListBackupCoverageResponse(_message.Message):
+    __slots__ = ("data",)
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    data: _containers.RepeatedCompositeFieldContainer[CoveredData]
+    def __init__(self, data: _Optional[_Iterable[_Union[CoveredData, _Mapping]]] = ...) -> None: ...
+
+class CoveredData(_message.Message):
+    __slots__ = ("name", "service", "node_id", "schedule", "reason", "is_dumped", "bytes")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULE_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    IS_DUMPED_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    service: str
+    node_id: str
+    schedule: str
+    reason: str
+    is_dumped: bool
+    bytes: int
+    def __init__(self, name: _Optional[str] = ..., service: _Optional[str] = ..., node_id: _Optional[str] = ..., schedule: _Optional[str] = ..., reason: _Optional[str] = ..., is_dumped: _Optional[bool] = ..., bytes: _Optional[int] = ...) -> None: ...
+
 class SetBackupDestinationRequest(_message.Message):
     __slots__ = ("secret",)
     SECRET_FIELD_NUMBER: _ClassVar[int]
@@ -71,7 +99,7 @@ class SeriesEntry(_message.Message):
     def __init__(self, name: _Optional[str] = ..., source: _Optional[_Union[_objects_pb2.BackupSource, _Mapping]] = ..., node: _Optional[str] = ..., backups: _Optional[_Iterable[_Union[Backup, _Mapping]]] = ..., damaged_repositories: _Optional[int] = ..., unreadable: _Optional[str] = ...) -> None: ...
 
 class Backup(_message.Message):
-    __slots__ = ("id", "at_ns", "size_bytes", "by_hand", "order", "generation", "protects", "database", "path", "partial", "beside", "repository", "covers", "warnings", "task_id", "marks", "keeps_through")
+    __slots__ = ("id", "at_ns", "size_bytes", "by_hand", "order", "generation", "protects", "database", "path", "partial", "beside", "repository", "covers", "warnings", "task_id", "marks", "keeps_through", "is_tree", "consistent", "lacks_database")
     ID_FIELD_NUMBER: _ClassVar[int]
     AT_NS_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -89,6 +117,9 @@ class Backup(_message.Message):
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     MARKS_FIELD_NUMBER: _ClassVar[int]
     KEEPS_THROUGH_FIELD_NUMBER: _ClassVar[int]
+    IS_TREE_FIELD_NUMBER: _ClassVar[int]
+    CONSISTENT_FIELD_NUMBER: _ClassVar[int]
+    LACKS_DATABASE_FIELD_NUMBER: _ClassVar[int]
     id: str
     at_ns: int
     size_bytes: int
@@ -106,7 +137,10 @@ class Backup(_message.Message):
     task_id: str
     marks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeMark]
     keeps_through: int
-    def __init__(self, id: _Optional[str] = ..., at_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ..., by_hand: _Optional[bool] = ..., order: _Optional[int] = ..., generation: _Optional[str] = ..., protects: _Optional[_Iterable[_Union[Protection, _Mapping]]] = ..., database: _Optional[str] = ..., path: _Optional[str] = ..., partial: _Optional[bool] = ..., beside: _Optional[_Iterable[str]] = ..., repository: _Optional[int] = ..., covers: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., task_id: _Optional[str] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ..., keeps_through: _Optional[int] = ...) -> None: ...
+    is_tree: bool
+    consistent: bool
+    lacks_database: bool
+    def __init__(self, id: _Optional[str] = ..., at_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ..., by_hand: _Optional[bool] = ..., order: _Optional[int] = ..., generation: _Optional[str] = ..., protects: _Optional[_Iterable[_Union[Protection, _Mapping]]] = ..., database: _Optional[str] = ..., path: _Optional[str] = ..., partial: _Optional[bool] = ..., beside: _Optional[_Iterable[str]] = ..., repository: _Optional[int] = ..., covers: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., task_id: _Optional[str] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ..., keeps_through: _Optional[int] = ..., is_tree: _Optional[bool] = ..., consistent: _Optional[bool] = ..., lacks_database: _Optional[bool] = ...) -> None: ...
 
 class Protection(_message.Message):
     __slots__ = ("id", "until_ns", "cause")
@@ -117,6 +151,42 @@ class Protection(_message.Message):
     until_ns: int
     cause: str
     def __init__(self, id: _Optional[str] = ..., until_ns: _Optional[int] = ..., cause: _Optional[str] = ...) -> None: ...
+
+class BackupFilesRequest(_message.Message):
+    __slots__ = ("name", "path")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    path: bytes
+    def __init__(self, name: _Optional[str] = ..., path: _Optional[bytes] = ...) -> None: ...
+
+class BackupFile(_message.Message):
+    __slots__ = ("path", "mode", "size_bytes", "modified_ns")
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MODIFIED_NS_FIELD_NUMBER: _ClassVar[int]
+    path: bytes
+    mode: int
+    size_bytes: int
+    modified_ns: int
+    def __init__(self, path: _Optional[bytes] = ..., mode: _Optional[int] = ..., size_bytes: _Optional[int] = ..., modified_ns: _Optional[int] = ...) -> None: ...
+
+class ListBackupFilesResponse(_message.Message):
+    __slots__ = ("progress", "files")
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    FILES_FIELD_NUMBER: _ClassVar[int]
+    progress: BackupProgress
+    files: _containers.RepeatedCompositeFieldContainer[BackupFile]
+    def __init__(self, progress: _Optional[_Union[BackupProgress, _Mapping]] = ..., files: _Optional[_Iterable[_Union[BackupFile, _Mapping]]] = ...) -> None: ...
+
+class ReadBackupFilesResponse(_message.Message):
+    __slots__ = ("progress", "data")
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    progress: BackupProgress
+    data: bytes
+    def __init__(self, progress: _Optional[_Union[BackupProgress, _Mapping]] = ..., data: _Optional[bytes] = ...) -> None: ...
 
 class RunBackupsRequest(_message.Message):
     __slots__ = ("service", "cluster")
@@ -290,7 +360,7 @@ class Repository(_message.Message):
     def __init__(self, address: _Optional[str] = ..., password: _Optional[str] = ..., env: _Optional[_Mapping[str, str]] = ..., ca_pem: _Optional[str] = ..., ssh_key: _Optional[str] = ..., known_hosts: _Optional[str] = ...) -> None: ...
 
 class SaveBackup(_message.Message):
-    __slots__ = ("repository", "volume", "command", "at_ns", "database", "without", "expected", "stamp")
+    __slots__ = ("repository", "volume", "command", "at_ns", "database", "without", "expected", "stamp", "is_chosen", "is_database", "next_ns")
     class ExpectedEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -306,6 +376,9 @@ class SaveBackup(_message.Message):
     WITHOUT_FIELD_NUMBER: _ClassVar[int]
     EXPECTED_FIELD_NUMBER: _ClassVar[int]
     STAMP_FIELD_NUMBER: _ClassVar[int]
+    IS_CHOSEN_FIELD_NUMBER: _ClassVar[int]
+    IS_DATABASE_FIELD_NUMBER: _ClassVar[int]
+    NEXT_NS_FIELD_NUMBER: _ClassVar[int]
     repository: Repository
     volume: str
     command: str
@@ -314,26 +387,33 @@ class SaveBackup(_message.Message):
     without: _containers.RepeatedScalarFieldContainer[str]
     expected: _containers.MessageMap[str, _objects_pb2.VolumeMark]
     stamp: int
-    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., volume: _Optional[str] = ..., command: _Optional[str] = ..., at_ns: _Optional[int] = ..., database: _Optional[str] = ..., without: _Optional[_Iterable[str]] = ..., expected: _Optional[_Mapping[str, _objects_pb2.VolumeMark]] = ..., stamp: _Optional[int] = ...) -> None: ...
+    is_chosen: bool
+    is_database: bool
+    next_ns: int
+    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., volume: _Optional[str] = ..., command: _Optional[str] = ..., at_ns: _Optional[int] = ..., database: _Optional[str] = ..., without: _Optional[_Iterable[str]] = ..., expected: _Optional[_Mapping[str, _objects_pb2.VolumeMark]] = ..., stamp: _Optional[int] = ..., is_chosen: _Optional[bool] = ..., is_database: _Optional[bool] = ..., next_ns: _Optional[int] = ...) -> None: ...
 
 class SavedBackup(_message.Message):
-    __slots__ = ("snapshot_id", "size_bytes", "warnings", "ephemeral_paths", "covered_paths", "marks")
+    __slots__ = ("snapshot_id", "size_bytes", "warnings", "ephemeral_paths", "covered_paths", "marks", "consistent", "unsaved")
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     EPHEMERAL_PATHS_FIELD_NUMBER: _ClassVar[int]
     COVERED_PATHS_FIELD_NUMBER: _ClassVar[int]
     MARKS_FIELD_NUMBER: _ClassVar[int]
+    CONSISTENT_FIELD_NUMBER: _ClassVar[int]
+    UNSAVED_FIELD_NUMBER: _ClassVar[int]
     snapshot_id: str
     size_bytes: int
     warnings: _containers.RepeatedScalarFieldContainer[str]
     ephemeral_paths: _containers.RepeatedScalarFieldContainer[str]
     covered_paths: _containers.RepeatedScalarFieldContainer[str]
     marks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeMark]
-    def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ..., ephemeral_paths: _Optional[_Iterable[str]] = ..., covered_paths: _Optional[_Iterable[str]] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ...) -> None: ...
+    consistent: bool
+    unsaved: str
+    def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ..., ephemeral_paths: _Optional[_Iterable[str]] = ..., covered_paths: _Optional[_Iterable[str]] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ..., consistent: _Optional[bool] = ..., unsaved: _Optional[str] = ...) -> None: ...
 
 class LoadBackup(_message.Message):
-    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep", "restored_paths", "detailed", "dump_file", "bytes", "mark")
+    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep", "restored_paths", "keep_passwords", "detailed", "dump_file", "bytes", "mark")
     REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_FIELD_NUMBER: _ClassVar[int]
@@ -343,6 +423,7 @@ class LoadBackup(_message.Message):
     DATABASE_FIELD_NUMBER: _ClassVar[int]
     NO_KEEP_FIELD_NUMBER: _ClassVar[int]
     RESTORED_PATHS_FIELD_NUMBER: _ClassVar[int]
+    KEEP_PASSWORDS_FIELD_NUMBER: _ClassVar[int]
     DETAILED_FIELD_NUMBER: _ClassVar[int]
     DUMP_FILE_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -356,11 +437,12 @@ class LoadBackup(_message.Message):
     database: str
     no_keep: bool
     restored_paths: _containers.RepeatedScalarFieldContainer[str]
+    keep_passwords: bool
     detailed: bool
     dump_file: DumpFile
     bytes: int
     mark: _objects_pb2.VolumeMark
-    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ..., only_empty: _Optional[bool] = ..., database: _Optional[str] = ..., no_keep: _Optional[bool] = ..., restored_paths: _Optional[_Iterable[str]] = ..., detailed: _Optional[bool] = ..., dump_file: _Optional[_Union[DumpFile, _Mapping]] = ..., bytes: _Optional[int] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
+    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ..., only_empty: _Optional[bool] = ..., database: _Optional[str] = ..., no_keep: _Optional[bool] = ..., restored_paths: _Optional[_Iterable[str]] = ..., keep_passwords: _Optional[bool] = ..., detailed: _Optional[bool] = ..., dump_file: _Optional[_Union[DumpFile, _Mapping]] = ..., bytes: _Optional[int] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
 
 class DumpFile(_message.Message):
     __slots__ = ("repository", "snapshot_id", "database")

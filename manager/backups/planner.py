@@ -7,13 +7,14 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey import limits
+from covey.backups.dumped_files import ALL_FILES
 from covey.errors import FailedPrecondition
+from covey.model.backup_schedules import cluster_policy
 from covey.model.backups import (
     ONLY_SERVICES,
     Backup,
     attempt_limit_ns,
     has_dump,
-    series_name,
     slot_name,
     unloaded_text,
 )
@@ -31,7 +32,7 @@ from covey.model.objects import (
 )
 from covey.model.services.schedules import due_ns, following, past_due
 from covey.model.services.serving import is_healthy
-from covey.model.specs import BackupPolicy, ServiceSpec
+from covey.model.specs import BackupPolicy
 from covey.model.states import NodeState, VolumeState
 from covey.model.updates.stable_revision import stable_revision
 from covey.statemachine.backoff import doubled
@@ -42,12 +43,17 @@ from manager.volumes import records
 from manager.volumes.restores import is_restoring
 from manager.volumes.upgrade import VOLUMES_SINCE, is_migrated
 
+from .coverage import why_unscheduled
 from .destination import check_not_paused, destination_secret
+from .dump_or_files import is_pending, skipped, stands_for_files
 from .known_series import end_series, forget_oldest_series
-from .sources import BackupItem, cluster_items, is_doubtful, items_of, services_with_backups
+from .recovery_basis import basis_of, follows_changes
+from .schedules import ScheduledItem, own_items, service_items
+from .sources import BackupItem, dump_series, is_doubtful, whole
 from .stamps import find_gone_back, next_marks, with_first_stamps, with_stamps
 
 _CHECK_RETRY_MS = 3_600_000
+_LOOK_MS = 20_000  # between two looks for changes that a recovery needs; the second that finds one makes a backup due
 _UNCONFIRMED_MS = 30_000  # a backup waits so long for the node to confirm a new volume, and then fails
 _UNREADY = {
     VolumeState.NEW: "has not been created yet",
@@ -90,6 +96,8 @@ class BackupPlanner:
         # When checks began, by series and its `restore_error`. So damage that a restore meets is checked without delay.
         self._checked_at_ms = dict[tuple[str, str], int]()
         self._items: Mapping[str, BackupItem] = {}
+        self._look_at_ms = 0
+        self._changed = set[str]()  # the cluster's own series that lacked a change at the last look
 
     def plan(
         self, draft: Draft, busy: Mapping[str, BackupItem | None], now_ms: int, now_ns: int
@@ -102,9 +110,10 @@ class BackupPlanner:
         cluster = find_cluster(draft)
         if cluster is None:
             return []
-        items = _update_series(draft, cluster, cluster_items(draft, cluster), now_ns)
-        for service, spec in services_with_backups(draft):
-            items |= _update_service_series(draft, cluster, service, spec, now_ns)
+        own = _update_series(draft, cluster, own_items(draft, cluster), now_ns)
+        items = own | _update_series(draft, cluster, service_items(draft, cluster), now_ns)
+        if cluster.volumes_migrated and not cluster.is_paused:
+            self._follow_changes(draft, own, now_ms, now_ns)
         for series in list(draft.all(BackupSeries)):
             is_saved = busy.get(series.id) is not None  # that backup has yet to be recorded
             if series.id not in items and not (is_saved or _is_being_loaded(draft, series)):
@@ -121,6 +130,23 @@ class BackupPlanner:
         self._items = items
         may_begin = cluster.backups.secret_id and not cluster.is_paused
         return self._begin_due(draft, items, busy, now_ms, now_ns) if may_begin else []
+
+    def _follow_changes(self, draft: Draft, own: Mapping[str, BackupItem], now_ms: int, now_ns: int) -> None:
+        """Make the cluster's own series due: a new one at once, and the others soon after a change that they lack."""
+        looks = now_ms >= self._look_at_ms
+        if looks:
+            self._look_at_ms = now_ms + _LOOK_MS
+        for name, item in own.items():
+            series = draft.get(BackupSeries, name)
+            assert series is not None, "it was just updated"
+            assert item.spec.backup is not None, "it has backups"
+            if series.owed_ns or series.ends_by_ns or not follows_changes(item.spec.backup):
+                self._changed.discard(name)
+            elif not series.good_id or (looks and name in self._changed):
+                draft.put(replace(series, owed_ns=now_ns))
+                self._changed.discard(name)
+            elif looks and series.basis != basis_of(draft, item.source):
+                self._changed.add(name)
 
     def _begin_due(
         self,
@@ -140,6 +166,8 @@ class BackupPlanner:
             item = items[series.id]
             if now_ms - self._new_since_ms.get(series.id, now_ms - _UNCONFIRMED_MS) < _UNCONFIRMED_MS:
                 continue
+            if item.is_optional and item.source.volume and not (item := _after_dump(draft, series, item)):
+                continue
             # A dump and the volumes beside it are never saved at the same time. The dump goes first (`_urgency`), so
             # that the backups of the volumes have all the files that its rows refer to.
             if not _has_room(item, running) or not taken.isdisjoint((item.dump, *item.beside)):
@@ -147,6 +175,7 @@ class BackupPlanner:
             taken.add(item.source)
             assert item.spec.backup is not None, "it has backups"
             ends_by_ns = now_ns + attempt_limit_ns(item.spec.backup)
+            series = series if item.source.service else replace(series, basis=basis_of(draft, item.source))
             draft.put(
                 series := replace(series, attempts=series.attempts + 1, ends_by_ns=min(ends_by_ns, 2**63 - 1))
             )
@@ -186,6 +215,20 @@ class BackupPlanner:
         return None
 
 
+def _after_dump(draft: Draft, series: BackupSeries, item: BackupItem) -> BackupItem | None:
+    """Return what is left to save of a volume whose dump is optional; None if that is nothing, or not known yet."""
+    dump = dump_series(draft, item)
+    if dump is not None and is_pending(dump):
+        return None
+    if dump is None or not stands_for_files(dump, series):
+        return whole(item)
+    if ALL_FILES not in item.without:
+        return item
+    done = replace(series, attempts=series.attempts + 1, finished=series.attempts + 1, unsaved=None)
+    draft.put(skipped(done, "its dump has all its data"))
+    return None
+
+
 def _is_wanted(series: BackupSeries) -> bool:
     """Tell whether somebody has asked for an attempt that has not finished yet."""
     return series.wanted > series.finished
@@ -223,23 +266,18 @@ def _has_passed(since_ns: int, period_s: int, now_ns: int) -> bool:
     return not since_ns or abs(now_ns - since_ns) >= period_s * 10**9
 
 
-def _update_service_series(
-    draft: Draft, cluster: Cluster, service: Service, spec: ServiceSpec, now_ns: int
-) -> dict[str, BackupItem]:
-    return _update_series(draft, cluster, items_of(draft, service, spec), now_ns, stopped=service.stopped)
-
-
 def _update_series(
-    draft: Draft, cluster: Cluster, items: Iterable[BackupItem], now_ns: int, *, stopped: bool = False
+    draft: Draft, cluster: Cluster, items: Mapping[str, ScheduledItem], now_ns: int
 ) -> dict[str, BackupItem]:
     """Create or update the series of each item, note what has become due, and return the items by series."""
-    by_series = {series_name(cluster.id, each.source): each for each in items}
-    for name, item in by_series.items():
-        spec = item.spec
+    for name, scheduled in items.items():
+        item, spec, stopped = scheduled.item, scheduled.item.spec, scheduled.is_stopped
         assert spec.backup is not None, "it has backups"
         before = draft.get(BackupSeries, name)
         series = replace(before or _new_series(draft, name, item.source), node_id=item.node_id)
         volumes = () if item.source.volume else tuple(each.name for each in item.volumes)
+        if series.has_ended and item.is_optional and not item.source.volume:
+            series = replace(series, skipped="its last dump is from before the series was interrupted")
         series = replace(series, volumes=volumes, has_ended=False, is_removed=False)
         # Release 0.4.0 could store fewer attempts than have finished.
         series = replace(series, attempts=max(series.attempts, series.finished))
@@ -253,7 +291,7 @@ def _update_series(
             times, owed_ns = past_due(times, spec.backup.schedule, now_ns), owed_ns or due
         if (series := replace(series, schedule=times, owed_ns=owed_ns)) != before:
             draft.put(series)
-    return by_series
+    return {name: each.item for name, each in items.items()}
 
 
 def _without_backups(series: BackupSeries) -> BackupSeries:
@@ -289,8 +327,15 @@ def _interrupted(series: BackupSeries) -> BackupSeries:
 def _has_room(item: BackupItem, running: Collection[BackupItem]) -> bool:
     """Tell whether another attempt fits the limits of the cluster and of the item's node.
 
-    Services may share a volume, but only one attempt at a time reads it.
+    Services may share a volume, but only one attempt at a time reads it. The files of a service are saved for one slot
+    at a time, so that no two of its replicas are frozen together.
     """
+    service, place = item.source.service, item.source.place
+    if item.source.volume and any(
+        each.source.volume and each.source.service == service and each.source.place != place
+        for each in running
+    ):
+        return False
     on_node = Counter(each.source.volume for each in running if each.node_id == item.node_id)
     is_read = bool(item.source.volume and on_node[item.source.volume])
     return len(running) < limits.backups_at_once and on_node.total() < limits.backups_per_node and not is_read
@@ -371,10 +416,26 @@ def record_success(
         series = with_stamps(series, attempt.marks)
         good = replace(series, address=address, good_id=made.id, good_at_ns=made.at_ns)
         good = replace(good, chosen_at_ns=0, chosen_id="")
-        good = replace(good, is_partial=made.partial, is_doubtful=is_doubtful(draft, attempt.item))
-        if (text := "\n".join(made.warnings)) != (series.warnings or BackupFinding()).text:
-            good = replace(good, warnings=BackupFinding(made.at_ns, text) if text else None)
+        good = replace(good, is_partial=made.partial, is_doubtful=is_doubtful(draft, attempt.item, made))
+        good = _with_warnings(draft, good, attempt.item, made)
         draft.put(replace(good, owed_ns=0, failures=0, shrinking=shrinking or series.shrinking))
+
+
+def _with_warnings(view: View, series: BackupSeries, item: BackupItem, made: Backup) -> BackupSeries:
+    """Note what a new backup lacks. If that is a database, its first warning says so."""
+
+    def finding(text: str, earlier: BackupFinding | None) -> BackupFinding | None:
+        return (
+            earlier if earlier and earlier.text == text else BackupFinding(made.at_ns, text) if text else None
+        )
+
+    warnings, unsaved, why = made.warnings, "", ""
+    if made.lacks_database and is_migrated(view):
+        unsaved, warnings = warnings[0], warnings[1:]
+    elif warnings and item.is_optional and not item.source.volume:
+        why, warnings = f"the dump is incomplete: {warnings[0]}", ()
+    series = replace(series, skipped=why, unsaved=finding(unsaved, series.unsaved))
+    return replace(series, warnings=finding("\n".join(warnings), series.warnings))
 
 
 def record_end(
@@ -387,13 +448,10 @@ def record_end(
     """
     if (series := _current_series(draft, attempt)) is not None:
         ended = replace(series, finished=attempt.series.attempts, ends_by_ns=0, error=error)
-        draft.put(
-            replace(
-                ended,
-                failures=series.failures + (1 if failed else 0),
-                address="" if is_unready else series.address,
-            )
-        )
+        failures, address = series.failures + (1 if failed else 0), "" if is_unready else series.address
+        ended = replace(ended, failures=failures, address=address)
+        is_replaced = failed and attempt.item.is_optional and not series.source.volume
+        draft.put(skipped(ended, error) if is_replaced else ended)
 
 
 def record_check(draft: Draft, name: str, now_ns: int, *, has_read: bool = False, error: str = "") -> None:
@@ -441,12 +499,11 @@ def request_backups(draft: Draft, service: Service, now_ns: int) -> list[BackupS
         raise FailedPrecondition(f"cannot back up {service.name}: {ONLY_SERVICES}")
     destination_secret(draft)
     check_not_paused(draft, "making backups")
-    if spec.backup is None:
-        raise FailedPrecondition(
-            f"service {service.name} has no scheduled backups; add them: covey service update "
-            f"--backup '@daily keep-daily=7' {service.name}"
-        )
-    if not (asked := _ask(draft, _update_service_series(draft, cluster, service, spec, now_ns))):
+    items = service_items(draft, cluster)
+    items = {name: e for name, e in items.items() if any(each.id == service.id for each in e.services)}
+    if not (asked := _ask(draft, _update_series(draft, cluster, items, now_ns))):
+        if why := why_unscheduled(draft, cluster, service, spec):
+            raise FailedPrecondition(f"service {service.name} has no scheduled backups: {why}")
         if service.unloaded:
             raise FailedPrecondition(unloaded_text(service.name))
         raise FailedPrecondition(
@@ -461,12 +518,11 @@ def request_cluster_backups(draft: Draft, now_ns: int) -> list[BackupSeries]:
     destination_secret(draft)
     check_not_paused(draft, "making backups")
     cluster = get_cluster(draft)
-    if cluster.spec.backup is None:
+    if cluster_policy(cluster) is None:
         raise FailedPrecondition(
-            "the cluster has no scheduled backups of its own; add them: covey cluster update "
-            "--backup '@hourly keep-daily=7'"
+            "the cluster has no scheduled backups of its own; add them: covey cluster update --backup default"
         )
-    return _ask(draft, _update_series(draft, cluster, cluster_items(draft, cluster), now_ns))
+    return _ask(draft, _update_series(draft, cluster, own_items(draft, cluster), now_ns))
 
 
 def _ask(draft: Draft, names: Iterable[str]) -> list[BackupSeries]:

@@ -4,6 +4,7 @@
 
 # Unquoted, as it is several words. MYSQL_HOST may name another server.
 LOCAL='--protocol=socket --host=localhost --skip-ssl --default-character-set=utf8mb4 --max-allowed-packet=1G'
+OF_USERS="BINARY table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
 
 sql() {
     "$client" $LOCAL --user="$user" --connect-timeout=10 --batch --raw --skip-column-names "$@"
@@ -51,7 +52,7 @@ connect() {
 }
 
 run_dumper() {
-    "$dumper" $LOCAL --user="$user" --comments --skip-dump-date --single-transaction "$@"
+    "$dumper" $LOCAL --user="$user" --comments --skip-dump-date "$moment" "$@"
 }
 
 # with_lines LINES COMMAND...: runs a command with each line as a further argument.
@@ -113,6 +114,29 @@ warn_of_unreadable_databases() {
     done)"
 }
 
+# What those who name the dump accept, as the manual says it.
+warn_of_choice() {
+    if [ "$user" != root ]; then
+        warn "without root's password, accounts are not saved"
+    elif [ -n "$(sql -e "SHOW ALL SLAVES STATUS; SHOW VARIABLES WHERE variable_name = 'wsrep_on' AND value = 'ON'")" ]; then
+        warn 'the state of its replication is not saved'
+    fi
+    [ -n "$MYSQL_PWD$is_random${MARIADB_ALLOW_EMPTY_ROOT_PASSWORD:-}${MYSQL_ALLOW_EMPTY_PASSWORD:-}" ] ||
+        warn 'without MARIADB_ROOT_PASSWORD, the server may not start on an empty volume to load the dump'
+    warn_of_rows 'FLOAT columns are rounded in' "SELECT DISTINCT CONCAT(table_schema, '.', table_name)
+        FROM information_schema.columns WHERE data_type = 'float' AND $OF_USERS ORDER BY 1"
+}
+
+# Only InnoDB and its like can be read as of one moment. For other tables, such as MyISAM's, writers have to wait. The
+# locks end with the dumper's connection. Only root can lock all databases at once.
+choose_moment() {
+    moment=--single-transaction
+    plain=$(sql -e "SELECT 1 FROM information_schema.tables JOIN information_schema.engines USING (engine)
+        WHERE transactions <> 'YES' AND $OF_USERS LIMIT 1")
+    [ -n "$plain" ] || return 0
+    if [ "$user" = root ]; then moment=--lock-all-tables; else moment=--lock-tables; fi
+}
+
 # The tables that users have created in the database `mysql`.
 dump_added_tables() {
     system='(columns|global|procs|proxies|tables)_priv|(column|(innodb_)?(index|table))_stats|(general|slow)_log'
@@ -153,6 +177,8 @@ other_files() {
 dump() {
     dumper=$(program mariadb-dump mysqldump)
     connect
+    choose_moment
+    ! is_chosen || warn_of_choice
     # --ignore-database would also skip a user's database `Sys`. But --databases needs at least one name.
     databases=$(sql -e "SELECT schema_name FROM information_schema.schemata WHERE BINARY schema_name
         NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', '#mysql50#lost+found') ORDER BY 1")
@@ -191,6 +217,16 @@ own_user_logs_in() (
     [ -n "$(variable MARIADB_USER MYSQL_USER)" ] && use_own_user && sql -e 'SELECT 1' </dev/null
 ) >/dev/null 2>&1
 
+# Prints statements that give all accounts their present logins. A null in a patch removes the dump's value.
+present_logins() {
+    sql -e "SELECT CONCAT('UPDATE mysql.global_priv SET Priv = JSON_MERGE_PATCH(Priv, CONVERT(x''', HEX(JSON_OBJECT(
+            'plugin', JSON_VALUE(Priv, '\$.plugin'), 'auth_or', JSON_EXTRACT(Priv, '\$.auth_or'),
+            'authentication_string', JSON_VALUE(Priv, '\$.authentication_string')
+        )), ''' USING utf8mb4)) WHERE HEX(User) = ''', HEX(User), ''' AND HEX(Host) = ''', HEX(Host), ''';')
+        FROM mysql.global_priv" </dev/null
+    echo 'FLUSH PRIVILEGES;'
+}
+
 load() {
     connect
     own_user_logs_in && had_login=true || had_login=false
@@ -199,12 +235,15 @@ load() {
             WHERE id <> CONNECTION_ID() AND db IS NOT NULL AND user NOT IN ('system user', 'event_scheduler')" |
         sql --force >/dev/null 2>&1 || :
     first="SET SESSION lock_wait_timeout = $ready_s, max_statement_time = 0, check_constraint_checks = 0"
+    kept=
     if [ "$user" = root ]; then
+        [ -z "$COVEY_KEEP_PASSWORDS" ] || kept=$(present_logins)
         # A connection keeps the limit that it began with, so it can set the server's back at once.
         before=$(sql -e 'SELECT @@GLOBAL.max_allowed_packet; SET GLOBAL max_allowed_packet = 1073741824')
         first="$first, GLOBAL max_allowed_packet = $before"
     fi
     sql --binary-mode --comments --force --skip-reconnect --init-command="$first" >/dev/null
+    [ -z "$kept" ] || printf '%s\n' "$kept" | sql
     if $had_login && ! own_user_logs_in; then
         name=$(variable MARIADB_USER MYSQL_USER)
         warn "the password in MARIADB_PASSWORD no longer logs in as $name, who has the password from the dump now, so \

@@ -2,6 +2,7 @@
 # statements fail while a health check or a pool is connected.
 #
 # `load` runs once for the roles and tablespaces, and then for each database, with its name as PATH (dump_readers.py).
+# With COVEY_KEEP_PASSWORDS, the roles that could log in before get their passwords back.
 
 # The server's own directory in each tablespace.
 VERSION_DIRECTORY="SELECT format('PG_%s_%s', current_setting('server_version_num')::int / 10000, catalog_version_no)
@@ -104,6 +105,15 @@ warn_of_server() {
     warn_of "other files beside the database's are not saved (move them to another volume)" "$(other_files)"
 }
 
+# What those who name the dump accept, as the manual says it.
+warn_of_choice() {
+    [ "$(sql -c 'SELECT pg_is_in_recovery()')" = f ] || warn 'the server is a standby, which can load no dump'
+    [ -n "$(variable POSTGRES_PASSWORD)" ] || [ "${POSTGRES_HOST_AUTH_METHOD:-}" = trust ] ||
+        warn 'without POSTGRES_PASSWORD, the server may not start on an empty volume to load the dump'
+    warn_of_rows 'the settings of ALTER SYSTEM are not restored' \
+        "SELECT name FROM pg_file_settings WHERE sourcefile LIKE '%/postgresql.auto.conf' ORDER BY 1"
+}
+
 # pg_dump skips system schemas, and expects that an extension fills its tables itself unless it has registered them.
 warn_of_database() (
     export PGDATABASE="$1" PGOPTIONS="$PGOPTIONS -c search_path=pg_catalog -c lock_timeout=${ready_s}s"
@@ -142,6 +152,7 @@ dump() {
     done
     dump_settings
     warn_of_server
+    ! is_chosen || warn_of_choice
     sql -c "SELECT format('covey-covers: %s/%s', pg_tablespace_location(oid), ($VERSION_DIRECTORY))
         FROM pg_tablespace WHERE pg_tablespace_location(oid) LIKE '/%'" >&2
     # template1 is first, so that each database is dropped from a connection to another one. -2 marks a half-dropped one.
@@ -222,6 +233,9 @@ load() {
     own=$(sql -c 'SELECT quote_ident(current_user)')
     (PGPASSWORD='' PGPASSFILE=/nonexistent sql -c '') 2>/dev/null && needs_password=false || needs_password=true
     roles=$(pass_roles)
-    printf '%s\n' "$roles" | run_statements
+    kept=
+    [ -z "$COVEY_KEEP_PASSWORDS" ] || kept=$(sql -c "SET search_path = ''" -c "SELECT format('ALTER ROLE %I PASSWORD %L;',
+        rolname, rolpassword) FROM pg_authid WHERE rolcanlogin")
+    printf '%s\n' "$roles" "$kept" | run_statements
     print_login
 }

@@ -25,6 +25,7 @@ from covey.v1 import objects_pb2
 from covey.wire.codec import to_message
 from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import BackupsService
+from manager.backups.coverage import coverage
 from manager.backups.destination import (
     check_not_paused,
     clear_destination,
@@ -43,12 +44,14 @@ from manager.backups.known_series import (
 )
 from manager.backups.planner import record_removal, request_backups, request_cluster_backups
 from manager.backups.restore_plan import NodeHasData, plan_restore
+from manager.backups.restore_warnings import passed_over_warnings, torn_database_risks
 from manager.control.files.changes import check_unused, update_file
 from manager.control.lost_nodes import LostNode, find_lost_node, find_lost_service
 from manager.control.node_recovery import lost_switches, plan_recovery, wanted_series
 from manager.control.paging import split_pages
 from manager.control.volumes.switch_plan import awaits_retirement
 from manager.control.volumes.switch_records import with_ids
+from manager.data_check.check import check_change
 from manager.dispatcher.call_node import CallNode
 from manager.images.runner.image_server import ImageServer
 from manager.store.draft import Draft
@@ -59,6 +62,7 @@ from .attempts import Attempts
 from .backup_loop import BackupLoop
 from .cluster_series import ClusterSeries
 from .destination_access import DestinationAccess
+from .file_server import BackupFileServer
 from .load_lease import loading_dump
 from .refusals import checked_refusal
 from .restorer import Restorer
@@ -67,7 +71,7 @@ _RETIRED_POLL_S, _RETIRED_WAIT_S = 0.1, 15.0  # for a node that has just returne
 
 
 class SeriesServer:
-    """Handles the RPCs about scheduled backups. All but `ListBackupSeries` need the leader."""
+    """Handles the RPCs about scheduled backups. All but the two that only list the store need the leader."""
 
     def __init__(
         self,
@@ -89,6 +93,7 @@ class SeriesServer:
         """List the RPCs that this server handles."""
         return [
             bind(BackupsService.list_backup_series, self._list_series),
+            bind(BackupsService.list_backup_coverage, self._list_coverage),
             bind(BackupsService.set_backup_destination, self._set_destination),
             bind(BackupsService.change_backup_password, self._change_password),
             bind(BackupsService.list_backups, self._list),
@@ -96,6 +101,7 @@ class SeriesServer:
             bind(BackupsService.restore_backups, self._restore),
             bind(BackupsService.plan_recovery, self._plan_recovery),
             bind(BackupsService.remove_backups, self._remove),
+            *BackupFileServer(self._store, self._access).bindings(),
         ]
 
     async def make_backups(self) -> None:
@@ -109,6 +115,12 @@ class SeriesServer:
         found = self._store.all(BackupSeries) if request.ended else live_series(self._store)
         for page in split_pages([to_message(each, objects_pb2.BackupSeries) for each in found]):
             yield pb.ListBackupSeriesResponse(series=page)
+
+    async def _list_coverage(
+        self, request: pb.ListBackupCoverageRequest, caller: Caller
+    ) -> AsyncIterator[pb.ListBackupCoverageResponse]:
+        for page in split_pages([to_message(each, pb.CoveredData) for each in coverage(self._store)]):
+            yield pb.ListBackupCoverageResponse(data=page)
 
     async def _set_destination(
         self, request: pb.SetBackupDestinationRequest, caller: Caller
@@ -142,7 +154,8 @@ class SeriesServer:
                 note="the destination already contains backups; `covey backup ls` lists what is there"
             )
         yield pb.BackupProgress(
-            note="keep a copy of the secret outside the cluster: no backup can be read without it"
+            note="keep a copy of the secret outside the cluster: no backup can be read without it. Guard it well: it "
+            "also opens the cluster's keys and secrets"
         )
         if warning := _weak_password(destination.password):
             yield pb.BackupProgress(warning=warning)
@@ -218,11 +231,13 @@ class SeriesServer:
     async def _restore(
         self, request: pb.RestoreBackupsRequest, caller: Caller
     ) -> AsyncIterator[pb.BackupProgress]:
-        async with aclosing(self.restore(request)) as steps:
+        async with aclosing(self.restore(request, caller.accepts_risk, caller.risk_code)) as steps:
             async for step in steps:
                 yield step
 
-    async def restore(self, request: pb.RestoreBackupsRequest) -> AsyncGenerator[pb.BackupProgress, None]:
+    async def restore(
+        self, request: pb.RestoreBackupsRequest, accepts_risk: bool, risk_code: str = ""
+    ) -> AsyncGenerator[pb.BackupProgress, None]:
         """Carry out a restore, for a command or for a switch. For the leader."""
         catalog, names = self._access.catalog(), list(request.names)
         with naming_other_copies(self._store, names):
@@ -237,6 +252,10 @@ class SeriesServer:
             return
         for warning in chosen[0].backup.warnings:
             yield pb.BackupProgress(warning=f"when this backup was made: {warning}")
+        risks = torn_database_risks(self._store, chosen)
+        accepted = check_change(Draft(self._store), accepted=accepts_risk, code=risk_code, others=risks)
+        for warning in (*accepted, *passed_over_warnings(chosen)):
+            yield pb.BackupProgress(warning=warning)
         force, keep, into = request.force, not request.no_keep, request.into
         try:
             plan = plan_restore(self._store, chosen, request.node, request.command, force=force, into=into)
@@ -249,11 +268,7 @@ class SeriesServer:
             restorer = Restorer(
                 self._store, self._access.catalog(), self._call_node, plan, force=force, keep=keep
             )
-            steps = (
-                restorer.restore_volumes()
-                if plan.dump is None
-                else restorer.load_dump(plan.dump, request.command)
-            )
+            steps = restorer.run(request.command)
             lease = loading_dump(self._store, plan.service_id) if plan.dump else nullcontext()
             async with lease, aclosing(steps):
                 async for step in steps:

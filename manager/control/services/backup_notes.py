@@ -2,14 +2,15 @@
 
 from collections.abc import Iterable, Iterator
 
-from covey.backups.dumped_files import dumped_mounts, saved_mounts
+from covey.backups.dumped_files import dumped_mounts, dumps_folder, saved_mounts
+from covey.model.backup_schedules import with_schedule
 from covey.model.backups import has_dump
 from covey.model.names import listed
-from covey.model.objects import Volume
+from covey.model.objects import Cluster, Volume
 from covey.model.project_data import anonymous_targets
 from covey.model.specs import Mount, ServiceSpec
 from manager.backups.destination import settings_of
-from manager.store.lookup import name_of_node
+from manager.store.lookup import find_cluster, name_of_node
 from manager.store.view import BY_VOLUME, View
 
 
@@ -18,7 +19,7 @@ def backup_warnings(
 ) -> list[str]:
     """Say what a new spec does not save. `image_volumes` only count if `has_new_backups`."""
     if spec.backup is None:
-        return []
+        return _unscheduled_dump(view, spec, before)
     warnings = list[str]()
     if has_new_backups(spec, before):
         texts = [
@@ -31,6 +32,25 @@ def backup_warnings(
             "backup: nothing is saved until the cluster has a destination: covey backup destination SECRET"
         )
     return warnings
+
+
+def _unscheduled_dump(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> list[str]:
+    """Warn of a way to dump that no schedule uses, when that begins."""
+    cluster = find_cluster(view) or Cluster()
+
+    def is_unused(each: ServiceSpec) -> bool:
+        scheduled = with_schedule(cluster, each)
+        return has_dump(each) and not (scheduled.backup and has_dump(scheduled))
+
+    if not is_unused(spec) or (before is not None and is_unused(before)):
+        return []
+    label = "backup-database" if spec.backup_database else "backup-command"
+    if spec.mode.kind.job:
+        return [f"backup: {label} has no effect, since a dump needs a task that keeps running"]
+    remedy = (
+        "add --backup" if cluster.backups.secret_id else "set a destination: covey backup destination SECRET"
+    )
+    return [f"backup: {label} makes no backups without a schedule; {remedy}"]
 
 
 def has_new_backups(spec: ServiceSpec, before: ServiceSpec | None) -> bool:
@@ -54,7 +74,7 @@ def has_new_backups(spec: ServiceSpec, before: ServiceSpec | None) -> bool:
 
 
 def _of_dumps(view: View, spec: ServiceSpec, image_volumes: Iterable[str]) -> Iterator[str]:
-    if spec.backup is not None and spec.backup.external_data:
+    if (spec.backup is not None and spec.backup.external_data) or dumps_folder(spec):
         return
     if all(_nodes_without_files(view, each) for each in dumped_mounts(spec)):
         yield (

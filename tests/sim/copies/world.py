@@ -15,6 +15,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey import errors, limits
+from covey.model.backup_schedules import NEVER
 from covey.model.data_waits import awaits_data
 from covey.model.objects import BackupSeries, BackupSettings, Binding, Cluster, Node, Service, Task
 from covey.model.specs import StoredFileSpec
@@ -34,7 +35,7 @@ from tests.sim.copies import commands, events, services
 from tests.sim.copies.storage import Backups, Copy, Disk
 from tests.sim.copies.texts import hints_about, mentions, names_a_copy
 from tests.sim.copies.writes import Retentions, WriteChecker
-from tests.sim.operations.destination import ADDRESS
+from tests.sim.operations.catalog import ADDRESS
 from tests.sim.standbys.coroutines import abort, sleep, spawn
 from tests.sim.standbys.leader import StandbyLeader
 from tests.sim.standbys.world import LIMITS, StandbysWorld, volumes_of
@@ -97,7 +98,7 @@ class CopiesWorld(StandbysWorld):
     # --- the phases of a run ---
 
     def _run(self) -> None:
-        with pytest.MonkeyPatch.context() as patch:
+        with pytest.MonkeyPatch.context() as patch, self.destination.on_virtual_time():
             for name, value in _LIMITS.items():
                 patch.setattr(limits, name, value)
             patch.setattr("manager.backups.runner.restorer.Poll", partial(_Poll, self))
@@ -119,7 +120,9 @@ class CopiesWorld(StandbysWorld):
 
     def _create_services(self, draft: Draft) -> None:
         secret = create_file(draft, StoredFileSpec(name="backups"), b"keys", self.rng, 1)
-        draft.put(replace(next(iter(draft.all(Cluster))), backups=BackupSettings(secret.id, ADDRESS)))
+        cluster = next(iter(draft.all(Cluster)))
+        spec = replace(cluster.spec, backup=NEVER, volume_backup=NEVER)
+        draft.put(replace(cluster, spec=spec, backups=BackupSettings(secret.id, ADDRESS)))
 
     async def _play(self) -> None:
         await self.calm()

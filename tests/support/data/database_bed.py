@@ -119,28 +119,36 @@ class DatabaseBed:
         async with self.bed.runtime.open_command(_TASK, Command(args=("sh", "-c", script))):
             yield
 
-    def pieces(self, setting: str = "") -> AsyncGenerator[bytes, None]:
-        request = SaveBackup(database=setting or self.sample.setting)
+    def pieces(self, setting: str = "", *, is_chosen: bool = False) -> AsyncGenerator[bytes, None]:
+        request = SaveBackup(database=setting or self.sample.setting, is_chosen=is_chosen)
         self.saved = SavedBackup()
         return make_dump(self._node, _call(NodeCallRequest(task_id=_TASK, save_backup=request)), self.saved)
 
-    async def dump(self, setting: str = "") -> bytes:
-        return b"".join([each async for each in self.pieces(setting)])
+    async def dump(self, setting: str = "", *, is_chosen: bool = False) -> bytes:
+        return b"".join([each async for each in self.pieces(setting, is_chosen=is_chosen)])
 
-    async def load(self, dump: bytes, setting: str = "") -> list[str]:
+    async def load(self, dump: bytes, setting: str = "", *, keep_passwords: bool = False) -> list[str]:
         """Load a dump, and return the failures and warnings."""
-        loaded = await self.loaded(dump, setting)
+        loaded = await self.loaded(dump, setting, keep_passwords=keep_passwords)
         return [*loaded.failures, *loaded.warnings]
 
     async def loaded(
-        self, dump: bytes, setting: str = "", restored: tuple[str, ...] = (), command: str = ""
+        self,
+        dump: bytes,
+        setting: str = "",
+        restored: tuple[str, ...] = (),
+        command: str = "",
+        *,
+        keep_passwords: bool = False,
     ) -> LoadedDump:
         async def pieces() -> AsyncGenerator[bytes, None]:
             for at in range(0, len(dump), _PIECE_BYTES):
                 yield dump[at : at + _PIECE_BYTES]
 
         database = "" if command else setting or self.sample.setting
-        request = LoadBackup(database=database, command=command, restored_paths=restored)
+        request = LoadBackup(
+            database=database, command=command, restored_paths=restored, keep_passwords=keep_passwords
+        )
         return await load_dump(
             self._node, _call(NodeCallRequest(task_id=_TASK, load_backup=request)), pieces()
         )
