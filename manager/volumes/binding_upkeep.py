@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from covey.derived.bindings import bound_slots, is_separate, may_name, placed, uses_own_node
+from covey.derived.bindings import bound_slots, is_separate, is_split, may_name, placed, uses_own_node
 from covey.derived.related import Related
 from covey.model.binding_owners import CLUSTER, is_of_node, owning_service, owning_slot, slot_owner
 from covey.model.objects import Binding, BindingUser, Revision, Service, Task, Volume, binding_id
@@ -21,7 +21,7 @@ from .upgrade import is_migrated
 
 
 def align_bindings(draft: Draft, service: Service) -> None:
-    """Give the slots of a `separate` service bindings of their own, or merge those that name one volume."""
+    """Give the slots of a `separate` or split service bindings of their own, or merge those that name one volume."""
     bindings = [each for each in draft.find(Binding, BY_SERVICE, service.name) if not is_folder(each.name)]
     spec, view = stable_revision(draft, service).spec, Indexed(draft)
     if not bindings or uses_own_node(spec) or spec.mode.kind.job or not is_migrated(draft):
@@ -30,8 +30,9 @@ def align_bindings(draft: Draft, service: Service) -> None:
     for each in bindings:
         if any(may_name(mount, each.name) and not depends_on_node(mount) for mount in mounts):
             by_name[each.name] += [each] if owning_service(each) == spec.name or each.owner == CLUSTER else []
+    has_own_volumes = is_separate(spec) or is_split(view, spec)
     for found in filter(None, by_name.values()):
-        if is_separate(spec):
+        if has_own_volumes:
             _separate(draft, view, service, found)
         else:
             _merge(draft, spec, [each for each in found if each.owner != CLUSTER])

@@ -121,6 +121,19 @@ def test_an_uploaded_database_file_does_not_split_a_shared_volume() -> None:
     assert cluster.where(app) == ["a"] * 3
 
 
+def test_a_split_service_stays_bound_to_a_volume_that_only_one_slot_has() -> None:
+    cluster, logs = DataCluster(), replace(DATA, source="logs", target="/logs")
+    app = cluster.create(spec("app", "replicas=2", sharing="separate"))
+    cluster.run(1)
+    cluster.scale(app, 1)
+    cluster.update(app, lambda now: with_mounts(now, *now.task.container.mounts, logs))
+    cluster.run(5)
+    cluster.change(app, "sharing=")
+    cluster.run(2)
+    (risk,) = cluster.risks_of(lambda: cluster.update(app, lambda now: with_mounts(now, DATA)), accepted=True)
+    assert risk.path == "/logs"
+
+
 def test_a_split_service_keeps_its_volumes_and_its_new_slots_get_their_own() -> None:
     cluster = DataCluster()
     app = cluster.create(spec("app", "replicas=2", sharing="separate"))
