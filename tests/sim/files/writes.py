@@ -296,9 +296,12 @@ class Ledger:
         """A move is about to end. Both nodes are homes until the result is called with `is_moved`."""
         taken = [(old, new, self._home(old), self.homes.pop(new, None)) for old, new in places]
         self.homes |= {new: data for _, new, data, _ in taken}
+        arriving = {empty: data for _, _, data, empty in taken if empty and not empty.writes}
 
         def keep(*, is_moved: bool) -> None:
             self.seen["a move"] += is_moved
+            if is_moved:  # a task that was to get its node's empty directory finds the moved one there
+                self._meant = {key: arriving.get(each, each) for key, each in self._meant.items()}
             for old, new, data, _ in taken:
                 del self.homes[old if is_moved else new]
                 data.place, data.is_of_node = (new, False) if is_moved else (old, data.is_of_node)
