@@ -260,3 +260,8 @@ def starts_first(revision: Revision) -> bool:
     """Whether a revision's update or rollback order allows two tasks in one slot."""
     spec = revision.spec
     return UpdateOrder.START_FIRST in (spec.update.order, spec.rollback.order)
+
+
+def served_target(targets: Sequence[str], with_database: Sequence[str]) -> str:
+    """A server opens the database in its image's usual directory. If there is none, it uses its first mount."""
+    return next((each for each in with_database if each.startswith("/var/lib/postgresql")), targets[0])

@@ -26,6 +26,7 @@ from covey.model.stacks import NAMESPACE_LABEL
 from manager.control.files.references import fetch_content
 from tests.fakes.fake_volume_disk import FakeVolumeDisk
 from tests.sim import volume_invariants
+from tests.sim.containers import served_target
 
 if TYPE_CHECKING:
     from tests.sim.world import World
@@ -213,15 +214,13 @@ class Host:
         self.world.clock.after(_ACTION_MS[1], lambda: report(result))
 
     def _inspection(self, container: Container, use: task_events.VolumeUse) -> task_events.VolumesInspected:
-        """Return what `agent/tasks/io/database_scan.py` would find. A server keeps its files in its first mount."""
-        locations, held = (
-            tuple(f"/{each}" for each in use.targets.values()),
-            self.world.database_targets(container.id),
-        )
+        """Return what `agent/tasks/io/database_scan.py` would find."""
+        held = self.world.database_targets(container.id)
+        locations = tuple(f"/{each}" for each in use.targets.values())
         is_program = container.program == "postgres"
         server = task_events.ServerFiles(
             "" if use.is_exclusive else "PostgreSQL",
-            locations[:1],
+            locations and (f"/{use.targets[served_target(list(use.targets), held)]}",),
             has_files=bool(held),
             is_declared=use.is_declared,
             is_running=is_program and container.state is ContainerState.RUNNING,

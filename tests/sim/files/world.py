@@ -23,7 +23,7 @@ from tests.fakes.fake_volume_disk import DiskImage
 from tests.sim import volume_invariants
 from tests.sim.agent import Agent
 from tests.sim.checkers import InvariantViolation, check_valid
-from tests.sim.containers import RunningContainer
+from tests.sim.containers import RunningContainer, served_target
 from tests.sim.files import advice, commands, requests, servers, stack
 from tests.sim.files.places import FILE_SERVER, Mounted, Place, Rows
 from tests.sim.files.refusals import Refusals
@@ -327,8 +327,10 @@ class FilesWorld(OperatorWorld):
 
     def served(self, container: RunningContainer) -> Place | None:
         """Return the files on which a container runs a database server."""
-        written = (each.place for each in self.mounted(container).values() if each.writes)
-        return next(written, None) if stack.is_server(container.revision.spec) else None
+        written = {path: at for path, at in self.mounted(container).items() if at.writes}
+        held = [path for path, at in written.items() if at.rows & self._database_rows]
+        is_server = written and stack.is_server(container.revision.spec)
+        return written[served_target(list(written), held)].place if is_server else None
 
     def title(self, container: RunningContainer) -> str:
         return f"{container.revision.spec.name}.{container.task.slot or container.node}"
