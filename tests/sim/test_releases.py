@@ -36,7 +36,9 @@ def blame_a_release_for_any_service(patch: pytest.MonkeyPatch) -> None:
 
 def trust_new_services(patch: pytest.MonkeyPatch) -> None:
     """A service without a rolling update succeeds, whether or not its tasks run."""
-    patch.setattr(outcomes, "_judge_tasks", lambda *_: outcomes.ServiceOutcome(ReleaseOutcome.SUCCEEDED))
+    patch.setattr(
+        outcomes, "_judge_tasks", lambda *_, **__: outcomes.ServiceOutcome(ReleaseOutcome.SUCCEEDED)
+    )
 
 
 def overlook_automatic_rollbacks(patch: pytest.MonkeyPatch) -> None:

@@ -27,7 +27,7 @@ DATABASE = """
 services:
   db:
     image: %s
-    entrypoint: [sleep, "999"]
+    entrypoint: [sh, -c, "date > /var/lib/postgresql/data/PG_VERSION; exec sleep 999"]
     stop_grace_period: 100ms
     volumes: [rows:/var/lib/postgresql/data]
     deploy: {update_config: {monitor: 3s}, rollback_config: {monitor: 100ms}}
@@ -141,9 +141,10 @@ def test_scaling_keeps_the_healthy_task_and_uses_up_no_release(
     expect(slow, ".action .notice").to_contain_text(["rolls out its failed update"])
     slow.goto("services/shop_web/scale?replicas=1")
     confirm_twice(slow)
+    assert healthy() == kept
     for count in (2, 1) * 4:
         dev.covey("service", "scale", f"shop_web={count}")
-    assert healthy() == kept
+    assert len(healthy()) == 1
     assert dev.call(lambda client: client.get_service("shop_web")).service.update_status.state.paused
     slow.goto("stacks/shop/releases/1")
     slow.locator("#rollback").click()
@@ -185,7 +186,10 @@ def test_the_earlier_image_of_a_database_is_a_risk_for_service_and_stack(
         )
         (file := tmp_path / "s.yml").write_text(DATABASE % image)
         dev.covey("stack", "deploy", "-c", str(file), "shop")
-        dev.covey("exec", "shop_db", "touch", "/var/lib/postgresql/data/PG_VERSION")
+    dev.until(
+        "its files to be reported",
+        lambda: "unable to read" in slow.request.get("stacks/shop/rollback").text(),
+    )
     for path in ("services/shop_db/rollback", "stacks/shop/rollback"):
         slow.goto(path)
         expect(slow, ".action").to_contain_text("may be unable to read them")

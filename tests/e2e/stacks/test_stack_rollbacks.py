@@ -153,8 +153,9 @@ def test_the_release_that_last_served_comes_back(dev: DevCluster, tmp_path: Path
         assert "on an earlier failed deploy: shop_worker" in said
     assert "2 not rolled out" in covey("service history shop_web")
     assert "roll back service shop_worker" in covey("stack rollback --plan shop")
+    dev.until_ready("shop_worker")  # the deploy has ended at the failure of web
     assert releases() == ["good", "crashes"]
-    said = covey("stack rollback shop")
+    said = covey("stack rollback --accept-risk shop")  # it undoes more than two deploys
     assert "Skipped shop_migrate" in said
     assert "goes back to version 1 of secret shop_key" in said
     assert "No changes" in covey("stack rollback shop")
