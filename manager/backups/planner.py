@@ -166,8 +166,10 @@ class BackupPlanner:
             item = items[series.id]
             if now_ms - self._new_since_ms.get(series.id, now_ms - _UNCONFIRMED_MS) < _UNCONFIRMED_MS:
                 continue
-            if item.is_optional and item.source.volume and not (item := _after_dump(draft, series, item)):
-                continue
+            if item.is_optional and item.source.volume:
+                if (left := _after_dump(draft, series, item)) is None:
+                    continue
+                item = left
             # A dump and the volumes beside it are never saved at the same time. The dump goes first (`_urgency`), so
             # that the backups of the volumes have all the files that its rows refer to.
             if not _has_room(item, running) or not taken.isdisjoint((item.dump, *item.beside)):
