@@ -32,7 +32,9 @@ def test_backups_go_on_through_an_upgrade(tmp_path: Path) -> None:
             dev.until_agents_answer()
 
         def forms(name: str) -> list[bool]:
-            return [each["is_tree"] for each in dev.rows("backup", "ls", name)[0]["backups"]]
+            backups = dev.rows("backup", "ls", name)[0]["backups"]
+            assert isinstance(backups, list)
+            return [each["is_tree"] for each in backups]
 
         old("secret", "create", "backups", str(tmp_path / "secret"))
         old("backup", "destination", "backups")
