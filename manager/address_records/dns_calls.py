@@ -38,7 +38,10 @@ async def _ask(server: str, name: str) -> dict[str, int] | Unavailable:
     except Unavailable as error:
         return error
     if target := next((value for kind, value, _ in found if kind == "CNAME"), ""):
-        return Unavailable(f"{name} is a CNAME; remove that record, or give its target, {target.rstrip('.')}")
+        way = "" if name.startswith("*.") else ", itself or through a wildcard"
+        return Unavailable(
+            f"{name} is a CNAME{way}; remove that record, or give its target, {target.rstrip('.')}"
+        )
     return {str(ip_address(value)): ttl_s for kind, value, ttl_s in found if kind in ("A", "AAAA")}
 
 

@@ -100,7 +100,7 @@ def call_provider(call: CallProvider) -> RecordSteps[frozenset[str]]:
 
 def _remedy(error: str) -> str:
     """Notifications leave out the provider's words, so this must fit them."""
-    if not (status := re.match(r"HTTP status (\d{3})", error)):
+    if not (status := re.search(r"HTTP status (\d{3})", error)):
         return "check that the managers reach it, and the credentials and their rights"
     if status[1] == "429":
         return "it limits the rate of calls: wait, and check what else uses the account"

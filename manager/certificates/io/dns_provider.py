@@ -75,6 +75,16 @@ def _check_hetzner_action(action: dict[str, Any]) -> bool:
     return True
 
 
+def _choose_public_zone(provider: Any) -> None:
+    """A private zone at Route 53 often has the name of the public one, and Lexicon would take the first."""
+    provider.private_zone = "false"
+    try:
+        provider.authenticate()
+    except import_module("lexicon.exceptions").AuthenticationError:  # there is no public one
+        provider.private_zone = "true"
+        provider.authenticate()
+
+
 def _log_in(zone: dict[str, Any], ttl_s: int) -> Any:
     discovery, name = import_module("lexicon._private.discovery"), zone["provider"]
     is_usable = discovery.find_providers().get(name)
@@ -92,7 +102,10 @@ def _log_in(zone: dict[str, Any], ttl_s: int) -> Any:
     provider = kind(import_module("lexicon.config").ConfigResolver().with_dict(settings))
     if name == "hetzner":
         provider._hetzner_impl._was_action_successful = _check_hetzner_action
-    provider.authenticate()
+    if name == "route53" and not zone["options"].keys() & {"private_zone", "zone_id"}:
+        _choose_public_zone(provider)
+    else:
+        provider.authenticate()
     return provider
 
 
@@ -115,14 +128,17 @@ class _Records:
     def _read(self) -> dict[str, dict[str, Any]]:
         """Return the records by their addresses. Not all providers heed the filters."""
         found = dict[str, dict[str, Any]]()
+        self._rows = list[tuple[str, dict[str, Any]]]()  # some providers keep an address twice
         for each in self._provider.list_records(self._kind, self._name):
             if each["type"] == self._kind and self._is_own(each["name"]):
                 try:
-                    found[str(ip_address(each["content"]))] = each
+                    address = str(ip_address(each["content"]))
                 except ValueError:
                     raise _Unfit(
                         f"it is an alias of {each['content'].rstrip('.')}; replace that by addresses"
                     ) from None
+                found[address] = each
+                self._rows.append((address, each))
         sets = self._powerdns_sets() if self._zone["provider"] == "powerdns" else []
         disabled = {str(ip_address(e["content"])) for each in sets for e in each["records"] if e["disabled"]}
         return {address: each for address, each in found.items() if address not in disabled}
@@ -162,8 +178,8 @@ class _Records:
     def _set_ttl(self, addresses: Set[str]) -> None:
         """`update_record` is used only where it is known not to replace the whole set."""
         provider, kind, name = self._provider, self._kind, self._name
-        other = {address: e for address, e in self.found.items() if str(e.get("ttl")) != str(self._ttl_s)}
-        own = [each for address, each in other.items() if address in addresses]
+        other = [(address, e) for address, e in self._rows if str(e.get("ttl")) != str(self._ttl_s)]
+        own = [each for address, each in other if address in addresses]
         cloud: Any = getattr(provider, "_hetzner_impl", None)
         if hasattr(cloud, "_rrset_url"):
             if other:
@@ -246,12 +262,14 @@ def _records(provider: Any, zone: dict[str, Any], name: str, kind: str) -> _Reco
 
 def _test_write(provider: Any, zone: dict[str, Any], name: str) -> None:
     """Prove on a scratch name of the same form that one address can be removed while another one stays."""
-    scratch = _records(
-        provider, zone, f"{'*.' if name.startswith('*.') else ''}{WRITE_TEST}.{zone['name']}", "A"
-    )
-    scratch.change("add", set(_TEST_ADDRESSES))  # a test that was interrupted has left some
-    for each in _TEST_ADDRESSES:
-        scratch.change("remove", {each})
+    scratch_name = f"{'*.' if name.startswith('*.') else ''}{WRITE_TEST}.{zone['name']}"
+    try:
+        scratch = _records(provider, zone, scratch_name, "A")
+        scratch.change("add", set(_TEST_ADDRESSES))  # a test that was interrupted has left some
+        for each in _TEST_ADDRESSES:
+            scratch.change("remove", {each})
+    except Exception as error:  # noqa: BLE001  providers raise anything, and seldom name the record
+        raise _Unfit(f"for the A records of {scratch_name}: {_reason(error)}") from None
     for kind in ("A", "AAAA"):
         _records(provider, zone, name, kind).rewrite()
 
@@ -279,6 +297,8 @@ def _serve(provider: Any, request: dict[str, Any]) -> list[str]:
 
 def _reason(error: Exception) -> str:
     """Some providers raise an error of their own in place of the one that has the answer."""
+    if isinstance(error, _Unfit):
+        return str(error)
     for each in (error, error.__context__):
         response: Any = getattr(each, "response", None)
         if hasattr(response, "status_code"):
@@ -310,8 +330,6 @@ def main() -> None:
             provider.cleanup()
         answer.write(" ".join(listed))
         code = 0
-    except _Unfit as error:
-        answer.write(str(error)[:10_000])
     except Exception as error:  # noqa: BLE001  providers raise anything
         answer.write(_reason(error)[:10_000])
     answer.flush()

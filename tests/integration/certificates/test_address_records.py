@@ -64,7 +64,7 @@ def server(started: Providers, monkeypatch: pytest.MonkeyPatch) -> NameServer:
     started.server.sql("delete from records where type is not 'SOA'")
     started.requests.clear()
     started.proxied.clear()
-    started.denied = ""
+    started.denied, started.are_private = "", (False,)
     for name, value in started.environment.items():
         monkeypatch.setenv(name, value)
     return started.server
@@ -207,6 +207,29 @@ def test_a_change_that_is_not_made_fails_with_its_reason(
     assert server.addresses(ZONE) == [f"{A} 60", f"{B} 60"]
 
 
+def test_a_key_for_other_names_is_told_the_scratch_name(server: NameServer, started: Providers) -> None:
+    started.denied = "A .*covey-write-test.*"
+    with pytest.raises(RecordsFault, match="test change; check the credentials") as refused:
+        write_test(zone_at(server, "desec"), WILDCARD)
+    assert refused.value.detail.startswith(f"for the A records of *.covey-write-test.{ZONE}: HTTP status 403")
+
+
+@pytest.mark.parametrize("are_private", [(True, False), pytest.param((True,), marks=SLOW)])
+def test_a_private_zone_at_route_53_is_taken_only_if_there_is_no_public_one(
+    server: NameServer, started: Providers, are_private: tuple[bool, ...]
+) -> None:
+    server.add(ZONE, "A", A)
+    started.are_private = are_private
+    assert check(zone_at(server, "route53"), ZONE) == {A}
+
+
+@SLOW
+def test_the_ttl_of_an_address_that_is_listed_twice_is_lowered(server: NameServer) -> None:
+    for each in (A, A, B):
+        server.add(ZONE, "A", each, 3600)
+    assert keep(zone_at(server, "digitalocean"), ZONE, wanting(A, B)).ttl_s == 60
+
+
 @SLOW
 def test_a_challenge_that_route_53_refuses_has_its_reason(server: NameServer, started: Providers) -> None:
     started.denied = "TXT .*"
@@ -258,11 +281,14 @@ def test_at_rest_the_provider_is_not_called(server: NameServer, started: Provide
     assert started.requests == []
 
 
-def test_a_cname_is_refused(server: NameServer) -> None:
-    server.add(f"www.{ZONE}", "CNAME", ZONE)
+@pytest.mark.parametrize("owner", [f"www.{ZONE}", WILDCARD])
+def test_a_cname_is_refused(server: NameServer, owner: str) -> None:
+    server.add(owner, "CNAME", ZONE)
     with pytest.raises(RecordsFault) as refused:
         check(zone_at(server, "rfc2136"), f"www.{ZONE}")
-    assert refused.value.detail == f"www.{ZONE} is a CNAME; remove that record, or give its target, {ZONE}"
+    assert refused.value.detail == (
+        f"www.{ZONE} is a CNAME, itself or through a wildcard; remove that record, or give its target, {ZONE}"
+    )
 
 
 def test_a_name_in_a_delegated_zone_is_refused_with_advice(server: NameServer) -> None:

@@ -27,10 +27,14 @@ def relative(name: str, apex: str = "@") -> str:
 
 @dataclass
 class Zone:
-    """The records of a real name server. No change is made to those whose `TYPE NAME` matches `denied`."""
+    """The records of a real name server. No change is made to those whose `TYPE NAME` matches `denied`.
+
+    Route 53 lists a zone of this name for each of `are_private`. Only the last one has these records.
+    """
 
     server: NameServer
     denied: str = ""
+    are_private: tuple[bool, ...] = (False,)
 
     def is_denied(self, name: str, kind: str) -> bool:
         return bool(re.fullmatch(self.denied, f"{kind} {name}"))
@@ -189,7 +193,11 @@ def route53(zone: Zone, method: str, path: list[str], query: dict[str, str], bod
     end = "<IsTruncated>false</IsTruncated></Response>"
     match method, [each for each in path if each]:
         case "GET", ["2013-04-01", "hostedzonesbyname"]:
-            listed = f"<HostedZone><Id>/hostedzone/Z1</Id><Name>{ZONE}.</Name></HostedZone>"
+            listed = "".join(
+                f"<HostedZone><Id>/hostedzone/Z{len(zone.are_private) - place}</Id><Name>{ZONE}.</Name>"
+                f"<Config><PrivateZone>{str(is_private).lower()}</PrivateZone></Config></HostedZone>"
+                for place, is_private in enumerate(zone.are_private)
+            )
             return 200, f"<Response><HostedZones>{listed}</HostedZones>{end}"
         case "GET", ["2013-04-01", "hostedzone", "Z1", "rrset"]:
             listed = "".join(f"<ResourceRecordSet>{_route53_set(e)}</ResourceRecordSet>" for e in zone.sets())
