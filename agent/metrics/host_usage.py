@@ -25,8 +25,28 @@ def busy_cpu_ns(ticks: Sequence[int]) -> int:
 
 @lru_cache(1_024)
 def is_disk(number: str) -> bool:
-    """Tell whether the block device `MAJOR:MINOR` is hardware. Partitions, LVM, RAID and loop files pass bytes on."""
-    return (_BLOCK_DEVICES / number / "device").exists()
+    """Tell whether bytes count on the block device `MAJOR:MINOR`. Partitions, LVM and loop files pass them on.
+
+    An array of software RAID counts in place of the disks that it fills, because a mirror writes to each of them.
+    """
+    device = _BLOCK_DEVICES / number
+    if (device / "md").exists():
+        members = [each.resolve() for each in device.glob("slaves/*")]
+        return any(_is_in_arrays(each.parent if (each / "partition").exists() else each) for each in members)
+    return (device / "device").exists() and not _is_in_arrays(device)
+
+
+def _is_in_arrays(disk: Path) -> bool:
+    """Tell whether most of a hardware disk belongs to arrays. The kernel counts a task's bytes only for whole disks."""
+    parts = (disk, *(each.parent for each in disk.glob("*/partition")))
+    members = [each for each in parts if any(each.glob("holders/*/md"))]
+    if not members or not (disk / "device").exists():
+        return False
+    return 2 * sum(map(_sectors, members)) > _sectors(disk)
+
+
+def _sectors(device: Path) -> int:
+    return int((device / "size").read_text())
 
 
 def disk_bytes(diskstats: str) -> tuple[int, int]:

@@ -168,20 +168,19 @@ async def read_history(
     return history._replace(unread=[node_name(node) for node in nodes if reasons[node.id]])
 
 
-def _recorded_ms(nodes: Sequence[UsageSeries], until_s: int) -> list[int]:
-    """Return for how much of each step any node has recorded, at most.
+def _recorded_ms(nodes: Sequence[UsageSeries], first_s: int, until_s: int) -> list[int]:
+    """Return for how much of each step any node has recorded, at most. None has before it joined, from `first_s` on.
 
-    Nodes that each lack a part of a step may have taken turns, as in a round of reboots. Only after a time without
-    any samples they are taken to have begun together.
+    Nodes that each lack a part of a step may have taken turns, as in a round of reboots.
     """
     columns, period_s = [each.sampled_ms for each in nodes], limits.usage_history_period_s
-    longest, found = _added(columns, max), list[int]()
-    for place, in_turns_ms in enumerate(_added(columns)):
-        passed_s = min(
-            until_s - until_s % period_s - nodes[0].start_s - place * nodes[0].step_s, nodes[0].step_s
-        )
-        is_first = place > 0 and not longest[place - 1]
-        found.append(max(longest[place], 0 if is_first else min(in_turns_ms, passed_s * 1000)))
+    first_s, last_s, found = first_s - first_s % period_s, until_s - until_s % period_s, list[int]()
+    for place, (longest_ms, in_turns_ms) in enumerate(
+        zip(_added(columns, max), _added(columns), strict=True)
+    ):
+        at_s = nodes[0].start_s + place * nodes[0].step_s
+        passed_s = min(at_s + nodes[0].step_s, last_s) - max(at_s, first_s)
+        found.append(max(longest_ms, min(in_turns_ms, passed_s * 1000)))
     return found
 
 
@@ -198,7 +197,8 @@ def _merged(answers: Sequence[NodeAnswer], problems: list[str], until_s: int) ->
             node_ids = hosts.setdefault(series.service_name, [])
             if any(series.sampled_ms):
                 node_ids.append(answer.node.id)
-    recorded_ms = _recorded_ms(list(own.values()), until_s)
+    first_s = min((each.node.meta.created_at_ns for each in answers), default=0) // 10**9
+    recorded_ms = _recorded_ms(list(own.values()), first_s, until_s)
     return UsageHistory(
         Usage(list(own.values()), recorded_ms) if own else None,
         {id: Usage([each], each.sampled_ms[:]) for id, each in own.items()},

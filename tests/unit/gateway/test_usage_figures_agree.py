@@ -11,6 +11,7 @@ from typing import Any
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+from msgspec.structs import replace
 
 from agent.history.history_file import HistoryFile
 from agent.history.minute import NODE, Minute
@@ -110,10 +111,10 @@ def test_page_and_command_agree_on_a_service_that_changes_its_node(
 def test_a_peak_is_no_less_than_one_node_and_never_more_than_what_ran_at_once(
     histories: Histories, seed: int
 ) -> None:
-    """Tasks come and go, and the nodes take turns in being off."""
+    """Tasks come and go, and the nodes are off in turns or together."""
     rng, samples = Random(seed), [{"a": 1, "b": 1}] * 40
     while len(samples) < 160:
-        on = rng.choice(("a", "b", "ab"))
+        on = rng.choice(("a", "b", "ab", ""))
         samples += [{id: rng.choice((0, 40, 44)) for id in on}] * rng.randint(1, 25)
     for minute in range(40):
         histories.record(START + 60 * minute, *samples[4 * minute : 4 * minute + 4])
@@ -125,8 +126,25 @@ def test_a_peak_is_no_less_than_one_node_and_never_more_than_what_ran_at_once(
             for metric, unit in ((CPU, 1), (MEMORY, MIB)):
                 for point in figures.points(metric):
                     ran = samples[(point.at_s - START) // 15 :][: figures.step_s // 15]
-                    least, most = (max(add(each.values()) for each in ran) for add in (max, sum))
+                    least, most = (max(add(each.values()) for each in ran if each) for add in (max, sum))
                     assert max(least, point.mean / unit) - 1e-6 <= point.peak / unit <= most + 1e-6
+
+
+def test_nodes_that_take_turns_after_an_outage_add_up_to_no_higher_peak(histories: Histories) -> None:
+    histories.record(START, {"a": 44}, {"a": 44}, {"b": 44}, {"b": 44})
+    channel: Any = histories
+    for range_s in (300, 7 * DAY, 30 * DAY):
+        history = asyncio.run(read_history(channel, NODES, START + 65 - range_s, START + 65, None))
+        assert history.services["web"].summary(MEMORY) == (START, 44 * MIB, 44 * MIB, 0)
+
+
+def test_a_new_cluster_lacks_no_part_of_its_first_step(histories: Histories) -> None:
+    joined_s = START + 300
+    histories.record(joined_s, *[{"a": 40, "b": 44}] * 4)
+    channel: Any = histories
+    nodes = [replace(each, meta=replace(each.meta, created_at_ns=joined_s * 10**9)) for each in NODES]
+    history = asyncio.run(read_history(channel, nodes, joined_s - 7 * DAY, joined_s + 65, None))
+    assert history.services["web"].summary(MEMORY) == (START, 84 * MIB, 84 * MIB, 0)
 
 
 def test_steady_tasks_on_several_nodes_have_their_sum_as_the_peak(histories: Histories) -> None:

@@ -69,6 +69,26 @@ def test_bytes_on_partitions_volumes_and_loop_files_count_once_for_the_host() ->
     assert host_usage.disk_bytes(diskstats) == (1_024, 4_096)
 
 
+@pytest.mark.parametrize(
+    ("member", "sectors", "counted"),
+    [("1", 990, ["9:0"]), ("", 1_000, ["9:0"]), ("1", 10, ["8:32", "8:48"])],
+    ids=["on partitions", "on whole disks", "only for /boot"],
+)
+def test_a_mirror_counts_in_place_of_the_disks_that_it_fills(
+    tmp_path: Path, member: str, sectors: int, counted: list[str]
+) -> None:
+    array, numbers = tmp_path / "block" / "9:0", ("8:32", "8:48", "9:0")
+    write(array / "md", {})
+    write(array / "slaves", {})
+    for number in numbers[:2]:
+        write(disk := tmp_path / "block" / number, {"device": "", "size": "1000\n"})
+        write(disk / member, {"size": f"{sectors}\n", **({"partition": "1\n"} if member else {})})
+        write(disk / member / "holders", {})
+        (disk / member / "holders" / "md0").symlink_to(array)
+        (array / "slaves" / number).symlink_to(disk / member)
+    assert list(filter(host_usage.is_disk, numbers)) == counted
+
+
 def test_stolen_time_is_not_the_use_of_the_host() -> None:
     assert host_usage.busy_cpu_ns([1, 1, 1, 500, 50, 1, 1, 70]) == 5 * host_usage.TICK_NS
 
