@@ -36,6 +36,7 @@ filled_spec_chars_max = 8 * 1024 * 1024  # that templates fill into the variable
 memory_bytes_min = 4 * 1024 * 1024
 nano_cpus_min = 1_000_000  # 0.001 of a CPU
 replicas_max = 100_000
+member_volumes_max = 10_000  # of a service: its replicas times its mounts that are named by the slot
 generic_resource_count_max = 1_000_000  # of one kind, on a node or for a task
 generic_resources_bytes_max = 4 * 1024  # for the names on one node, whose description is limited too
 allowed_access_bytes_max = 1024  # for what the settings of a host allow, for the same reason

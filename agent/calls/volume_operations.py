@@ -9,6 +9,7 @@ from functools import partial
 from uuid import uuid4
 
 from agent.images.selection import has_labels
+from agent.volumes.label_room import check_room, needs_room
 from agent.volumes.node_trash import Disposal, Eviction
 from agent.volumes.node_volumes import IMPORT, NodeVolumes, SetAside, VolumeRecord, check_receives
 from agent.volumes.volume_errors import VolumeLost
@@ -23,6 +24,7 @@ from covey.trash.entries import OLD_COPY_CAUSE
 from covey.v1 import objects_pb2, volumes_pb2
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import Removed, RemoveVolumes, Volume, VolumeDigest, VolumeList, VolumeUser
+from covey.validation.errors import check_labels
 from covey.wire.codec import from_message, to_message
 
 from .backup_operations import BackupOperations
@@ -30,7 +32,6 @@ from .folder_copy import copy_folder
 from .node_parts import NodeParts
 from .received_call import Operation, Operations, ReceivedCall
 from .trash_operations import take_entries, trash_message
-from .volume_limits import check_new_volume
 from .volume_users import Users, kept_volumes, one_offs_among, volume_users
 
 _REMOVAL_WAIT_S = 2.0  # for this node to hear that a one-off task was removed just before its volume
@@ -122,7 +123,9 @@ class VolumeOperations:
         name = request.name or uuid4().hex * 2  # as long as Docker's
         volume = VolumeRecord(name, {**request.labels, **anonymous}, dict(request.options))
         if not request.move_id:  # a move takes along whatever a volume has
-            await check_new_volume(volume, self._volumes)
+            check_labels("label", volume.labels)
+            if needs_room(volume.labels):
+                check_room({name: volume.labels}, await self._volumes.list())
         made = await self._volumes.create(volume)
         if request.accept_files:
             await self._volumes.accept_files(name)

@@ -5,7 +5,7 @@ containers use a volume. This package starts no container.
 
 * `volumes.py` has the directories under `STATE/volumes`, and `volume_records.py` what is known of each volume.
   `used_volumes.py` remembers which have had data, `volume_losses.py` notices their loss, and `volume_errors.py` says
-  why a task waits.
+  why a task waits. `label_room.py` limits the labels of all together.
 * `checked_volumes.py` marks, stamps, compares and retires directories as the managers have told (`told_volumes.py`).
   `removed_volumes.py` remembers removals for them. `io/change_times.py` finds out whether anything was written.
 * `old_managers.py` and `volume_stamps.py` have what managers of 0.8.0 need instead.

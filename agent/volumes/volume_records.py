@@ -44,11 +44,13 @@ from covey.model.volumes import (
     is_shared,
     is_volume_name,
     mounted_type,
+    options_text,
 )
 
 from .io.bind_sources import require_mounted
 from .io.change_times import fingerprint
 from .io.volume_files import STAGE
+from .label_room import check_room, needs_room
 from .node_trash import Disposal
 from .node_volumes import User, VolumeRecord, is_named
 from .used_volumes import UsedVolumes
@@ -434,7 +436,7 @@ class VolumeRecords:
                 return self._make(replace(volume, used=False), None if volume.options else _make_empty)
         if volume.options and found.options != volume.options:
             raise AlreadyExists(
-                f"volume {volume.name} already exists, with {_described(found.options)}; "
+                f"volume {volume.name} already exists, with {options_text(found.options)}; "
                 "choose another name, or remove it"
             )
         return found
@@ -452,7 +454,7 @@ class VolumeRecords:
 
         `admit` gets each name with its directory. It raises, or returns the mark that this is to get, if any.
         Options of the container's own replace those that the volume had. Raises `Unavailable` for an error of the disk,
-        and `NotMounted` or `VolumeLost` before any volume is changed.
+        and `NotMounted`, `VolumeLost` or `ResourceExhausted` before any volume is changed.
         """
         try:
             with self._lock:
@@ -460,6 +462,11 @@ class VolumeRecords:
                 for each in filter(is_named, container.mounts):
                     marks[each.source] = admit(each.source, self._compared(self.read(each.source)))
                     self._check_mount(each, starts_empty=container.starts_empty)
+                labels = {
+                    e.source: e.labels for e in container.mounts if is_named(e) and needs_room(e.labels)
+                }
+                if any(self.read(name) is None for name in labels):
+                    check_room(labels, self.list())
                 mounts = tuple(
                     self._use_mount(each, container.service, marks[each.source]) if is_named(each) else each
                     for each in container.mounts
@@ -543,7 +550,7 @@ class VolumeRecords:
         data = directory / "data"
         if volume.options and data.exists() and any(data.iterdir()):
             raise FailedPrecondition(
-                f"volume {name} has {_described(volume.options)}, but also files in {data}, "
+                f"volume {name} has {options_text(volume.options)}, but also files in {data}, "
                 "from before it had options; move or delete them first"
             )
         below = [point for point, _ in mount_table() if point.startswith(f"{directory.resolve()}/")]
@@ -591,10 +598,3 @@ class VolumeRecords:
 def _make_empty(data: Path) -> None:
     data.mkdir()
     data.chmod(0o755)
-
-
-def _described(options: dict[str, str]) -> str:
-    """Describe a volume's options for a message. Only type and device are shown, as the others may have passwords."""
-    if not options:
-        return "no options"
-    return f"type={options.get('type', '')} and device={options.get('device', '')}"

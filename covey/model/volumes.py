@@ -51,6 +51,13 @@ def mounted_type(options: Mapping[str, str]) -> str:
     return "none" if _BIND.intersection(options.get("o", "").split(",")) else options.get("type", "")
 
 
+def options_text(options: Mapping[str, str]) -> str:
+    """Describe a volume's options for a message. Only type and device are shown, as the others may have passwords."""
+    if not options:
+        return "no options"
+    return f"type={options.get('type', '')} and device={options.get('device', '')}"
+
+
 def local_mounts(spec: ServiceSpec) -> tuple[Mount, ...]:
     """Return the mounts of volumes that keep their data on a node from one task to the next, as far as the spec says."""
     return tuple(

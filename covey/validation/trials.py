@@ -1,6 +1,7 @@
 """Checks that the canaries of an update can run beside the tasks of the stable revision."""
 
 from covey.errors import FailedPrecondition
+from covey.model.port_index import PortIndex
 from covey.model.routing.routes import route_key, uses_ingress
 from covey.model.specs import ServiceSpec
 from covey.model.states import Protocol, PublishMode
@@ -39,9 +40,9 @@ def _unserved_port(stable: ServiceSpec, candidate: ServiceSpec) -> str:
 
 
 def _taken_port(stable: ServiceSpec, candidate: ServiceSpec) -> str:
-    meshed = [port for port in stable.endpoint.ports if port.publish_mode is PublishMode.INGRESS]
+    meshed = PortIndex(port for port in stable.endpoint.ports if port.publish_mode is PublishMode.INGRESS)
     for port in candidate.endpoint.ports:
-        if port.publish_mode is PublishMode.HOST and port.published_port and any(map(port.excludes, meshed)):
+        if port.publish_mode is PublishMode.HOST and port.published_port and meshed.excludes(port):
             return (
                 f"they need port {port.published_port} of their hosts, which every node keeps open for the old tasks; "
                 "publish another port"

@@ -21,6 +21,8 @@ from covey.model.specs import (
 )
 from covey.model.stacks import GRANTS, stack_of
 from covey.model.states import Affinity, EndpointMode, MeshMode, Protocol, PublishMode
+from covey.model.volume_sharing import most_replicas
+from covey.model.volumes import member_mounts
 from covey.parse.ports import FEWER_PORTS
 
 from .access import check_access
@@ -71,6 +73,7 @@ def check_service(
     check_standby(spec)
     check_rules(spec)
     check_container(spec)
+    _check_member_volumes(spec)
     _check_task(spec.task)
     check_placement(spec.task.placement, spec.mode.kind)
     check_rollouts(spec)
@@ -178,6 +181,13 @@ def _check_reservation(reserved: GenericResource) -> None:
     if not 0 < reserved.count <= most:
         problem = f"is out of range; use 1 to {most}, or leave it out"
         raise invalid("generic-resource", f"{reserved.kind}={reserved.count}", problem)
+
+
+def _check_member_volumes(spec: ServiceSpec) -> None:
+    """Managers work out the name of each one, however few tasks are placed."""
+    if (count := most_replicas(spec) * len(member_mounts(spec))) > limits.member_volumes_max:
+        problem = f"volumes of single replicas are more than the maximum of {limits.member_volumes_max}"
+        raise invalid("mount", count, f"{problem}; use fewer replicas, or fewer mounts with .Task.Slot")
 
 
 def _check_endpoint(endpoint: EndpointSpec) -> None:

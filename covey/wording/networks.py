@@ -10,6 +10,7 @@ from covey.model.objects import Network
 from covey.model.quantity import counted
 
 from . import text
+from .port_ranges import port_ranges
 from .text import enum_text
 
 ATTACHABLE = "attachable has no effect: services and single containers can join any network"
@@ -108,8 +109,8 @@ def _ports(service: NetworkService, *, ingress: bool) -> str:
         named = [f"_{port.name}._{port.protocol.name.lower()} ({port.target_port})" for port in service.ports]
         return ", ".join(named)
     return ", ".join(
-        f"{port.published_port or '*'}->{port.target_port}/{port.protocol.name.lower()}"
-        for port in service.ports
+        f"{published or '*'}->{target}/{port.protocol.name.lower()}"
+        for port, published, target in port_ranges(service.ports)
     )
 
 

@@ -17,6 +17,7 @@ from covey.model.specs import PortConfig
 from covey.model.states import HealthState, PublishMode, ServiceModeKind, TaskState, UpdateState
 from covey.model.updates.canaries import canaries_text
 
+from .port_ranges import port_ranges
 from .text import ago, enum_text, first_line, short
 
 HEADERS = ("ID", "NAME", "IMAGE", "NODE", "DESIRED STATE", "CURRENT STATE", "ERROR", "PORTS")
@@ -189,11 +190,11 @@ _NOTES = {
 def ports_text(ports: Iterable[PortConfig]) -> str:
     """Return `*:8080->80/tcp`. A port in host mode has no star."""
     texts = []
-    for port in ports:
+    for port, published, target in port_ranges(tuple(ports)):
         where = "*:" if port.publish_mode is PublishMode.INGRESS else ""
         if address := port.published_address:
             where = f"[{address}]:" if is_ipv6(address) else f"{address}:"
-        texts.append(f"{where}{port.published_port or '?'}->{port.target_port}/{enum_text(port.protocol)}")
+        texts.append(f"{where}{published or '?'}->{target}/{enum_text(port.protocol)}")
     return ", ".join(texts)
 
 

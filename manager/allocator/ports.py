@@ -238,19 +238,24 @@ class PublishedPorts:
         for port in chosen:
             self._check(service.id, port, reserved)
         taken = reserved | {(port.protocol, port.published_port) for port in chosen}
+        present = dict[PortIdentity, list[int]]()
+        for has in reversed(service.ports):
+            present.setdefault(_identity(has), []).append(has.published_port)
         for index, port in enumerate(wanted):
             if not port.published_port:
-                number = self._present_number(service, port, taken) or self._dynamic(service.id, port, taken)
+                number = self._present_number(service.id, port, present.get(_identity(port), []), taken)
+                number = number or self._dynamic(service.id, port, taken)
                 taken.add((port.protocol, number))
                 given[index] = replace(port, published_port=number)
         return tuple(given[index] for index in range(len(wanted)))
 
-    def _present_number(self, service: Service, port: PortConfig, taken: set[PortNumber]) -> int:
-        """Find the number that a port has already, unless another service has it now; 0 if there is none."""
-        for has in service.ports:
-            number = has.published_port
-            same = _identity(has) == _identity(port)
-            if same and (port.protocol, number) not in taken and not self._holder(service.id, port, number):
+    def _present_number(
+        self, service_id: str, port: PortConfig, had: list[int], taken: set[PortNumber]
+    ) -> int:
+        """Take from the end of `had` a number that no other service has now; 0 if there is none."""
+        while had:
+            number = had.pop()
+            if (port.protocol, number) not in taken and not self._holder(service_id, port, number):
                 return number
         return 0
 

@@ -8,7 +8,9 @@ from unittest.mock import AsyncMock, Mock
 import click
 import pytest
 from click.testing import CliRunner
+from msgspec.structs import replace
 
+from agent.runtime.runtime import Container
 from cli.service_options import PORT
 from cli.spec.apply_options import create_spec, missing_removals, update_spec
 from covey import limits
@@ -23,17 +25,29 @@ from covey.docker_json.parse import decode
 from covey.docker_json.parse.one_offs import DockerContainerCreate, one_off_spec
 from covey.errors import InvalidArgument, ResourceExhausted
 from covey.model.objects import Node
-from covey.model.specs import ContainerSpec, ServiceSpec, TaskSpec
+from covey.model.specs import (
+    ContainerSpec,
+    EndpointSpec,
+    Mount,
+    PortConfig,
+    ServiceMode,
+    ServiceSpec,
+    TaskSpec,
+)
+from covey.model.states import MountKind, PublishMode
 from covey.parse.exposed_ports import single_ports
 from covey.parse.ports import publish
 from covey.parse.security import security_option
 from covey.v1.control_pb2 import DeployStackRequest
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.v1.volumes_pb2 import Removed, Volume, VolumeList
+from covey.validation import trials
 from covey.validation.validate import check_service
 from covey.wire.channel import Channel
 from covey.wire.control_service import ControlService
+from covey.wording.tasks import ports_text
 from gateway.docker_api.local.image_config import with_changes
+from tests.support.data.node_volumes import agent_volumes
 from tests.support.runs.caps import capped
 from tests.support.stacks.stack_files import load, problems, refusals, specs, web
 
@@ -169,3 +183,53 @@ def test_a_volume_is_removed_from_a_node_that_has_too_much_to_list(monkeypatch: 
     cluster = Mock(nodes=AsyncMock(return_value=[node]))
     outcome = asyncio.run(volume_removal.remove_volumes(cluster, ["data"]))
     assert [each.name for each in outcome.removed] == ["data"]
+
+
+def test_replicas_and_their_mounts_count_together() -> None:
+    def check(replicas: int) -> None:
+        mounts = tuple(Mount(MountKind.VOLUME, f"v{n}-{{{{.Task.Slot}}}}", f"/{n}") for n in range(50))
+        task = TaskSpec(container=ContainerSpec(image="a", mounts=mounts))
+        check_service(ServiceSpec(name="a", mode=ServiceMode(replicas=replicas), task=task))
+
+    check(limits.member_volumes_max // 50)
+    with pytest.raises(InvalidArgument, match="volumes of single replicas are more than the maximum"):
+        check(limits.member_volumes_max // 50 + 1)
+
+
+def test_the_labels_of_volumes_that_mounts_create_count_together(tmp_path: Path) -> None:
+    most = {f"{n:03}": "x" * (limits.label_length_bytes_max - 3) for n in range(limits.label_count_max)}
+
+    async def story() -> None:
+        async with agent_volumes(tmp_path) as volumes:
+
+            async def start(*names: str, labels: dict[str, str] = most) -> None:
+                mounts = tuple(Mount(MountKind.VOLUME, each, f"/{each}", labels=labels) for each in names)
+                await volumes.use(Container(id="t", layers=(), args=(), mounts=mounts))
+
+            await start("a", "b", "c")
+            with pytest.raises(ResourceExhausted, match="with volume d, e, the labels"):
+                await start("a", "d", "e")
+            await start("f")
+            await start("small", labels={"tier": "db"})
+            await start("a")
+            assert [each.name for each in await volumes.list()] == ["a", "b", "c", "f", "small"]
+
+    asyncio.run(story())
+
+
+def test_long_ranges_are_shown_as_ranges() -> None:
+    both = sorted(
+        publish("10000-20000:10000-20000/udp") + publish("10000-10100:80"), key=lambda e: e.published_port
+    )
+    ports = (*publish("443:443"), *both, *publish("20001:9/udp"), *publish("5000-5010"))
+    assert ports_text(ports) == (
+        "*:443->443/tcp, *:10000-20000->10000-20000/udp, *:10000-10100->80/tcp, *:20001->9/udp, *:?->5000-5010/tcp"
+    )
+    assert ports_text(publish("80-81:80-81")) == "*:80->80/tcp, *:81->81/tcp"
+
+
+def test_the_ports_of_canaries_are_not_compared_in_pairs() -> None:
+    stable = create_spec({"image": "a", "publish": publish("10000-29999:80")})
+    on_host = (PortConfig(published_port=n, publish_mode=PublishMode.HOST) for n in range(49_998, 29_998, -1))
+    candidate = replace(stable, endpoint=EndpointSpec(ports=tuple(on_host)))
+    assert "they need port 29999" in trials._taken_port(stable, candidate)

@@ -2,6 +2,7 @@
 
 from covey.errors import ResourceExhausted
 from covey.model.objects import Revision, Service, Task
+from covey.model.port_index import PortIndex
 from covey.model.specs import PortConfig
 from covey.model.states import PublishMode
 from manager.allocator.ports import with_numbers
@@ -14,6 +15,7 @@ def check_host_ports(draft: Draft, task: Task, service: Service, revision: Revis
     """Raise `ResourceExhausted` if a port is taken. The scheduler does not see those that a start takes."""
     ports = with_numbers(revision.spec.endpoint.ports, service)
     wanted = [each for each in ports if each.publish_mode is PublishMode.HOST]
+    index = PortIndex(wanted)
     for other in draft.find(Task, BY_NODE, task.node_id) if wanted and task.node_id else ():
         if other.id == task.id or not occupies_node(other):
             continue
@@ -22,7 +24,7 @@ def check_host_ports(draft: Draft, task: Task, service: Service, revision: Revis
             continue
         for protocol, number, address in demand_of(theirs, holder).ports:
             held = PortConfig(protocol=protocol, published_port=number, published_address=address)
-            if any(map(held.meets, wanted)):
+            if index.meets(held):
                 who = (
                     f"the container {holder.name}; free it with `covey stop {holder.name}`, or publish"
                     if theirs.spec.one_off

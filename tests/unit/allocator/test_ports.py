@@ -150,3 +150,11 @@ def test_long_ranges_on_two_addresses_are_not_compared_in_pairs() -> None:
     with capped(cpu_s=10):
         for address in ("192.0.2.1", "192.0.2.2"):
             assert book.give(address, *(port(n, published_address=address) for n in numbers)) == list(numbers)
+
+
+def test_a_long_range_keeps_its_dynamic_numbers_without_a_search_for_each() -> None:
+    book, wanted = Book(), [PortConfig(target_port=n) for n in range(1, 2_700)]
+    given = book.give("a", *wanted)
+    with capped(cpu_s=3):
+        for _ in range(10):
+            assert book.give("a", *wanted) == given
