@@ -8,7 +8,8 @@ from typing import NamedTuple
 from covey.errors import InvalidArgument
 from covey.parse.amounts import since_ns
 
-_UNITS_S = {"second": 1, "minute": 60, "hour": 3_600, "day": 86_400, "d": 86_400}
+_DAYS = {"day": 1, "d": 1, "week": 7, "month": 30, "year": 365}
+_UNITS_S = {"second": 1, "minute": 60, "hour": 3_600} | {unit: n * 86_400 for unit, n in _DAYS.items()}
 _AGE = re.compile(rf"(\d{{1,5}}) ?({'|'.join(_UNITS_S)})s?")
 _WITHOUT_YEAR = re.compile(r"(?:(\d\d-\d\d) )?(\d?\d)(:\d\d.*)")
 _EARLIEST_NS = 10**18  # in 2001: a smaller number is not meant as seconds since 1970

@@ -11,6 +11,7 @@ from tests.support.monitoring.dashboard import open_browser, run_dashboard
 CUT_OFF = "[...document.querySelectorAll('html, .card')].filter(e => e.scrollWidth > e.clientWidth).length"
 STACK = """services:
   storefront: {image: 'registry.example.com/shop/storefront:2030.01.%s', volumes: ['uploaded_pictures:/data']}
+  background_worker_for_all_invoices: {image: worker, deploy: {replicas: 2}}
 volumes: {uploaded_pictures: {}}"""
 
 
@@ -35,6 +36,8 @@ def test_tables_keep_their_facts_and_the_form_of_a_log_works(tmp_path: Path) -> 
             ("volumes", "#list td[data-label=Size]"),
             ("services", "#list td"),
             ("nodes", "#list td"),
+            ("services/shop_background_worker_for_all_invoices/timeline", "#together td.bars"),
+            ("services/shop_background_worker_for_all_invoices/usage", "#figures td.number"),
         ):
             page.goto(path)
             expect(page.locator(fact).first).to_be_visible()

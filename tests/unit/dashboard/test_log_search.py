@@ -137,3 +137,9 @@ def test_the_last_words_of_a_task_are_those_that_came_last() -> None:
     assert words((0, True, "warning"), (30, False, "panic"), (30, False, " ")) == ["panic"]
     assert words((5, True, "trace"), (5, True, "error"), (5.1, False, "flushed")) == ["error", "flushed"]
     assert words() == []
+
+
+@pytest.mark.parametrize("days", [21, 90, 3 * 365])
+def test_long_ages_can_be_typed_as_pages_show_them(days: int) -> None:
+    then_ns = NOW - days * 86_400 * 10**9
+    assert time_range({"since": ago(then_ns, NOW)}, NOW) == (then_ns, 0, {})
