@@ -289,7 +289,7 @@ task_history_per_slot = 5
 failed_canary_kept_ms = 600_000  # with its log, after a rollback; the next update deletes it sooner
 task_history_max = 1_000  # the largest value that can be set; -1 keeps all tasks, as in Swarm
 job_history_slots_max = 1_000  # a larger job keeps one completed task per slot
-revisions_kept_per_service = 10
+revisions_kept_per_service = 10  # besides those that only scale or restart it
 release_rollback_delay_ms = (
     2_000  # before --rollback-on-failure acts, so that the failed tasks' output is read
 )
