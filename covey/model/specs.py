@@ -919,4 +919,4 @@ class ClusterSpec(Spec, frozen=True):
     over_vpn: Annotated[bool | None, Option(since=9, label="overlay networks that stay in a VPN")] = None
     """Whether the nodes' own VPN encrypts the overlay networks, and they may use nothing else. An update keeps it."""
     volume_backup: Annotated[BackupPolicy | None, Option(since=9, label="--volume-backup")] = None
-    """The schedule of the services that have none. Without times: never. None: nobody has chosen, and an update keeps it."""
+    """The schedule of services without one. Without times: never. None: nobody has chosen, and an update keeps it."""

@@ -220,8 +220,8 @@ _TASK_WORDS = (
     "`awaiting withdrawal`: other nodes may still send it new connections. `connections open`: existing "
     "connections may go on for the service's drain time |",
     "| health | the result of the health check; `none` without a health check |",
-    "| awaits its port | it has no health check, and does not [listen on a routed or published port](../how-to/check-health.md"
-    "#without-a-check) yet |",
+    "| awaits its port | it has no health check, and does not [listen on a routed or published port]"
+    "(../how-to/check-health.md#without-a-check) yet |",
     "| job done | the container of a job has exited with code 0 |",
     "",
     "A container that exits with code 0 makes the task `COMPLETE`, and any other end makes it `FAILED`.",
