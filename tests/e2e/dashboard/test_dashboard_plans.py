@@ -30,7 +30,7 @@ services:
     entrypoint: [sh, -c, "date > /var/lib/postgresql/data/PG_VERSION; exec sleep 999"]
     stop_grace_period: 100ms
     volumes: [rows:/var/lib/postgresql/data]
-    deploy: {update_config: {monitor: 3s}, rollback_config: {monitor: 100ms}}
+    deploy: {x-volume-sharing: exclusive, update_config: {monitor: 3s}, rollback_config: {monitor: 100ms}}
 volumes: {rows: {}}
 """
 GOOD, BROKEN = "exec sleep 999", "exit 3"
@@ -65,6 +65,7 @@ def outcomes(dev: DevCluster) -> list[str]:
 
 def confirm_twice(page: "Page") -> None:
     """Click again while the first request is under way."""
+    page.locator("#confirm").wait_for()
     posts = list[str]()
     page.on("request", lambda request: posts.append(request.method))
     page.evaluate(
