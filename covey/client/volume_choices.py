@@ -65,9 +65,11 @@ async def use_volume(
     directories, poll = dict[str, ReportedVolume](), Poll(RETIRE_POLL_S, limits.standby_stall_s)
 
     async def look() -> None:
-        stored = (await read_volumes(cluster, name)).all(Volume)
-        request.known_version = max((each.meta.version for each in stored), default=0)
-        directories[name] = await _accepted_directory(cluster, node, name)
+        names = dict.fromkeys((name, *directories))
+        stored = [each for one in names for each in (await read_volumes(cluster, one)).all(Volume)]
+        request.known_version = max((each.meta.version for each in stored), default=1)
+        for each in names:
+            directories[each] = await _accepted_directory(cluster, node, each)
 
     if node.status.state is NodeState.READY:
         await wait_until_retired(cluster, node, [name])

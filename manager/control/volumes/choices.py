@@ -50,7 +50,7 @@ class Choice(NamedTuple):
 class InTrash(FailedPrecondition):
     """The choice is sound, but these `entries` of the node's trash must be restored first, by the names of volumes.
 
-    An id is empty while the node has yet to report the entry.
+    An id is empty while the node has yet to report the entry, or if it must be asked for its directories again.
     """
 
     def __init__(self, node: str, entries: Mapping[str, str]) -> None:
@@ -68,19 +68,21 @@ def use_files(
     now_ns: int,
     *,
     from_node_id: str = "",
-    directories: Iterable[ReportedVolume] = (),
+    directories: Sequence[ReportedVolume] = (),
     known_version: int = 0,
     alone: bool = False,
 ) -> Choice:
     """Choose the files that a node has under a name. After an error, the draft must be dropped.
 
     `directories` are what the node has just answered; its reports count for all other names. `known_version` is the
-    highest of the name's records before it was asked. With `alone`, the other volumes of the tasks stay as they are.
+    highest of their records before it was asked. With `alone`, the other volumes of the tasks stay as they are.
     """
     require_migrated(draft, _CHOOSING)
     node, slots = find_node(draft, node_id), bound_slots(draft)
-    has_changed = any(0 < known_version < each.meta.version for each in draft.find(Volume, BY_VOLUME, name))
-    if has_changed and not directories_at(draft, node.id, name):  # it may have been retired meanwhile
+    known = (each for one in directories for each in draft.find(Volume, BY_VOLUME, one.name))
+    if any(
+        0 < known_version < each.meta.version for each in known
+    ):  # the node may have retired or marked one since
         raise InTrash(node_name(node), {name: ""})
     choice = _Chooser(draft, node, directories, now_ns)
     if (chosen := choice.files_of(name)) is None:

@@ -190,7 +190,7 @@ async def use_other_files(world: "StandbysWorld", leader: StandbyLeader, node_id
 
     await _until(world, lambda: not any(e.retirement for e in leader.view.find(Volume, BY_NODE, node_id)))
     for _ in range(5):
-        version = max((each.meta.version for each in leader.view.find(Volume, BY_VOLUME, name)), default=0)
+        version = max((each.meta.version for each in leader.view.find(Volume, BY_VOLUME, name)), default=1)
         listed = await leader.on_node(node_id, restore if entry_id else lambda disk: disk.directory(name))
         world.trace(f"$ volume use {name} --node {node_id}")
         try:
