@@ -255,7 +255,10 @@ class StandbysWorld(OperatorWorld):
             sources = {each.volume for each in statuses if each.source_node_id == agent.name}
             standbys = {each.volume for each in statuses if each.node_id == agent.name}
             held = {name for name, snapshots in node.snapshots.items() if snapshots}
-            if (node.volumes.keys(), node.standbys.keys(), held) != (sources, standbys, sources | standbys):
+            # A directory that nobody has written to since it was made stays in place.
+            unwritten = {e.name for e in self.tables.all(Volume) if e.home == agent.name and not e.is_written}
+            volumes = node.volumes.keys() - (unwritten - sources)
+            if (volumes, node.standbys.keys(), held) != (sources, standbys, sources | standbys):
                 return f"{agent.name} has the volumes {[*node.volumes]}, standbys {[*node.standbys]} and snapshots {held}"
         return ""
 
