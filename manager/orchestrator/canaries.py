@@ -149,7 +149,8 @@ def _check_trial(ctx: ServiceContext, settings: Canary, slots: list[Slot]) -> No
         return
     elif allowed_ns and (task := waiting[0].newest) is not None:
         state = task.status.err or pending_check(task.status) or task.status.state.name.lower()
-        why = f"not running within {duration_text(allowed_ns)}: {state}"
+        what, state = ("reachable", closed) if (closed := ctx.closed_route(task)) else ("running", state)
+        why = f"not {what} within {duration_text(allowed_ns)}: {state}"
         if rollout_outcome.fail(ctx, task.id, why):
             return
     _report(ctx, _message(ctx, settings, ready=not waiting), ready=not waiting)
@@ -157,7 +158,8 @@ def _check_trial(ctx: ServiceContext, settings: Canary, slots: list[Slot]) -> No
 
 def _is_ready(ctx: ServiceContext, canary: Task) -> bool:
     """Tell whether a canary serves. A preview never does, so it only has to be healthy, on a node that is not silent."""
-    return ctx.serves(canary) or (is_preview(ctx.plan.draft, canary) and is_known_healthy(canary))
+    is_up = ctx.serves(canary) or (is_preview(ctx.plan.draft, canary) and is_known_healthy(canary))
+    return is_up and not ctx.closed_route(canary)
 
 
 def _report(ctx: ServiceContext, message: str, *, ready: bool) -> None:

@@ -5,9 +5,10 @@ A new task has failed if one of these is true. Each counts once.
 * It ended within the monitor period after it was first seen running, or before it ran. One that was lost, as
   when its host restarted, says nothing about the update.
 * Its health check found it unhealthy within that period, or before it ran, even if it keeps running.
-* It did not run within the start deadline, whatever it waited for, or clients reach only the old task by then. Where
-  the old task was given more than a minute to stop, the deadline counts from when it has stopped; where the service
-  waited for others, from when it no longer did; where the old task lingered, from the end of that.
+* It did not run within the start deadline, whatever it waited for, or by then a routed port is closed, or clients
+  reach only the old task. Where the old task was given more than a minute to stop, the deadline counts from when it has
+  stopped; where the service waited for others, from when it no longer did; where the old task lingered, from the end
+  of that.
 """
 
 from collections.abc import Mapping
@@ -112,7 +113,8 @@ def _is_awaited(
     if task.status.kept_unhealthy:
         rollout.failed.setdefault(task.id, task.status.err)
         return False  # it goes on, like one that is too late
-    runs = task.status.state is TaskState.RUNNING
+    closed = ctx.closed_route(task)
+    runs = task.status.state is TaskState.RUNNING and not closed
     if runs and (is_open_to_clients(ctx.plan.draft, task) or not any(map(ctx.serves, live.old))):
         return bool(live.old) or lingering.has_lingering(slot)  # until the old one stops
     if not config.start_deadline_ns:
@@ -136,8 +138,8 @@ def _is_awaited(
     if update.since_ms + deadline_ms > ctx.plan.now_ms:
         ctx.plan.wake_at(update.since_ms + deadline_ms)
         return True
-    why = f"not running within {deadline_text(deadline_ms)}: {_describe_wait(ctx, slot, task)}"
-    rollout.failed.setdefault(task.id, why)
+    what, why = ("reachable", closed) if closed else ("running", _describe_wait(ctx, slot, task))
+    rollout.failed.setdefault(task.id, f"not {what} within {deadline_text(deadline_ms)}: {why}")
     return False  # it goes on, and may run later: see `rollout`
 
 

@@ -8,8 +8,8 @@ turn, as many at a time as the parallelism allows (0: all). What happens in one 
 2. The old task is told to stop when `hand_over` allows it: with stop-first once the new one is prepared, with
    start-first once that serves.
 3. With stop-first the new task starts when the old one has ended (`restart.start_ready_task`).
-4. Once the new task runs and the old one stops, the slot is finished; not while that lingers (`lingering`). After the
-   update delay, the next slot begins.
+4. Once the new task runs with its routed ports open, and the old one stops, the slot is finished; not while that lingers
+   (`lingering`). After the update delay, the next slot begins.
 
 `monitor` says which new tasks failed. Past the failure ratio the rollout pauses or rolls back (`rollout_outcome`). Below
 it, a slot whose new task failed is retried after the others. When no slot is outdated, the rollout watches for one
@@ -172,7 +172,9 @@ def _tracker_of(
         if begun_by_another_leader or (in_progress and not rollback):
             rollout.first_running_ms.update((task.id, None) for task in new)
         unfinished = new and (
-            new[0].status.state < TaskState.RUNNING or lingering.has_lingering(ctx.slots[key])
+            new[0].status.state < TaskState.RUNNING
+            or ctx.closed_route(new[0])
+            or lingering.has_lingering(ctx.slots[key])
         )
         if new and (old or (in_progress and unfinished)):
             rollout.start_slot(key, new[0].id, now_ms)
@@ -207,11 +209,16 @@ def _stop_replaced(ctx: ServiceContext, rollout: RolloutTracker, tasks: Mapping[
                 ctx.set_desired(slot, new[:1], TaskState.RUNNING)
             goes_down = limit > 0 and any(map(ctx.serves, slot.live)) and not ctx.serves(new[0])
             is_too_many = goes_down and limit <= down
-            if not is_too_many and hand_over.may_stop(ctx, old, new[0], config.order, last_waits=last_waits):
+            if not is_too_many and _may_stop(ctx, old, new[0], last_waits=last_waits):
                 ctx.set_desired(slot, old, TaskState.SHUTDOWN)
                 down += goes_down
         for kind in (new, old):
             keep_one(ctx, slot, [task for task in slot.live if task in kind])
+
+
+def _may_stop(ctx: ServiceContext, old: Sequence[Task], new: Task, *, last_waits: bool) -> bool:
+    order = config_of(ctx).order
+    return not ctx.closed_route(new) and hand_over.may_stop(ctx, old, new, order, last_waits=last_waits)
 
 
 def _is_starting(ctx: ServiceContext, task_id: str) -> bool:
@@ -234,7 +241,7 @@ def _start_next(
         return
     for key, (new, old) in tasks.items():
         is_late = free and new and old and not rollout.is_busy(key)
-        if is_late and hand_over.may_stop(ctx, old, new[0], config.order, last_waits=False):
+        if is_late and _may_stop(ctx, old, new[0], last_waits=False):
             rollout.start_slot(key, new[0].id, plan.now_ms)
             plan.wake_at(plan.now_ms)  # the next pass stops the old task
             free -= 1
@@ -247,8 +254,9 @@ def _start_next(
 def _update_order(ctx: ServiceContext, rollout: RolloutTracker, outdated: list[Slot]) -> list[Slot]:
     """List the outdated slots that may be updated now, in order.
 
-    Slots in which new tasks failed come last. Before that, those where nothing runs come first, then those whose node is
-    drained. In a mass silence, slots on silent nodes wait: their new tasks would all land on the few that still answer.
+    Slots in which new tasks failed come last. Before that, those where nothing runs or a routed port is closed come
+    first, then those whose node is drained. In a mass silence, slots on silent nodes wait: their new tasks would all land
+    on the few that still answer.
     A member on a node that is down does not count as running: to stop another one first could take their quorum.
     """
     are_members = has_members(ctx.revision.spec)
@@ -260,7 +268,7 @@ def _update_order(ctx: ServiceContext, rollout: RolloutTracker, outdated: list[S
         elif not (rollout.is_busy(slot.key) or any(ctx.plan.keeps_tasks(t.node_id) for t in slot.live)):
             drained = any(task.node_id in ctx.plan.drain_until_ms for task in slot.live)
             is_missing = are_members and any(t.node_id and ctx.plan.is_down(t.node_id) for t in slot.live)
-            runs = slot.runs and not is_missing
+            runs = slot.runs and not (is_missing or any(map(ctx.closed_route, slot.live)))
             ranked.append((0 if retry is None else retry.attempts, runs, not drained, slot))
     ranked.sort(key=lambda entry: entry[:3])
     return [slot for *_, slot in ranked]

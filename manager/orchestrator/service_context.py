@@ -9,6 +9,7 @@ from covey.derived.waits import Waits
 from covey.model.images.platforms import made_for
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.placement.constraint import parse_all
+from covey.model.routing.closed_routes import closed_route_text
 from covey.model.services.schedules import last_run, running_run
 from covey.model.services.serving import serves
 from covey.model.services.slot_key import SlotKey, slot_key
@@ -17,7 +18,7 @@ from covey.model.updates.history import is_skipped
 from covey.model.updates.lingering import linger_of
 from covey.model.updates.stable_revision import stable_revision
 from covey.model.volumes import writes_files
-from manager.scheduler.sidecars import sidecars_of
+from manager.scheduler.sidecars import sidecar_services, sidecars_of
 from manager.store.view import BY_SERVICE
 from manager.volumes.homes import volumes_of
 
@@ -245,6 +246,16 @@ class ServiceContext:
     def serves(self, task: Task) -> bool:
         """See `covey.model.services.serving`."""
         return serves(self.plan.draft, task)
+
+    def closed_route(self, task: Task) -> str:
+        """Say which routed port an update still waits for in a new task that runs; empty if none.
+
+        A rollback waits for none. Nor does the owner of a sidecar, which may listen only once the update is complete.
+        """
+        if task.status.state is not TaskState.RUNNING or self.service.update_status.state.rollback:
+            return ""
+        why = closed_route_text(self.revision.spec, (task,))
+        return "" if why and sidecar_services(self.plan.draft, self.service.name) else why
 
     def create(
         self,

@@ -22,7 +22,7 @@ from covey.v1 import objects_pb2
 from covey.v1.control_pb2 import ExplainServiceResponse, RuledOut, TaskExplanation
 from covey.wire.codec import to_message
 from manager.certificates.status import certificate_advice
-from manager.control.services.notes import lingering_advice, service_notes
+from manager.control.services.notes import closed_route_notes, lingering_advice, service_notes
 from manager.orchestrator.slots import is_live
 from manager.scheduler.feasibility import Feasibility, check_feasibility
 from manager.store.io.store_copy_worker import StoreCopyWorker
@@ -86,7 +86,9 @@ def explain(view: View, text: str) -> ExplainServiceResponse:
         ruled_out=_ruled_out(feasibility),
         open=[info.name for info in feasibility.feasible],
         nodes=len(feasibility.feasible) + sum(map(len, feasibility.ruled_out.values())),
-        notes=[] if isinstance(target, Task) else service_notes(view, service, revision),
+        notes=[]
+        if isinstance(target, Task)
+        else [*service_notes(view, service, revision), *closed_route_notes(view, service)],
         scales_itself=isinstance(target, Service) and scales_itself(revision.spec),
         nodes_for="" if waiting is None else task_name(view, service, waiting),
         failed=_explain_failed(view, service, revision, target, slots),
