@@ -12,7 +12,9 @@ from covey.client.views import Progress, ServiceDetail
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll, cancel_and_wait, within
 from covey.model.containers.limits_hit import completion_warnings, starvation_texts
+from covey.model.routing.closed_routes import closed_route_text
 from covey.model.services.failed_task import failed_task
+from covey.model.services.serving import is_healthy
 from covey.model.states import HealthState
 from covey.model.updates.history import AUTOMATIC
 from covey.model.updates.lingering import rollout_lingering_ns
@@ -131,6 +133,24 @@ async def until_service(
         return moment
     finally:
         await cancel_and_wait(reader)
+
+
+def closed_route_of(moment: Progress) -> str:
+    """Say which routed port is closed in a task that serves; empty if none is."""
+    serving = [task for task in moment.tasks if is_healthy(task) and not task.canary]
+    return closed_route_text(moment.detail.stable.spec, serving)
+
+
+async def require_open_routes(cluster: ClusterClient, service_id: str) -> None:
+    """Raise FailedPrecondition unless the nodes soon find the routed ports of a service open."""
+    await until_service(
+        cluster, service_id, lambda now: not closed_route_of(now), limits.converge_route_wait_s
+    )
+    moment = await until_service(cluster, service_id, lambda _: True, limits.converge_reconnect_s)
+    if moment is not None and (why := closed_route_of(moment)):
+        raise FailedPrecondition(
+            f"{why}; `covey service rollback {moment.detail.service.name}` undoes the change"
+        )
 
 
 async def _with_cause(cluster: ClusterClient, failure: str, moment: Progress | None) -> str:

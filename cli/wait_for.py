@@ -29,6 +29,7 @@ class WaitTarget:
     revision_before: int = 0
     image: str = ""  # that the command has asked for, as `image_of` gives it
     volumes: tuple[str, ...] = ()  # only the tasks that mount one of these are waited for
+    checks_routes: bool = False  # a route has got another port, and no rollout looks at that
 
 
 def image_of(detail: ServiceDetail) -> str:
@@ -79,7 +80,7 @@ def wait_for(host: Host, services: Sequence[WaitTarget], quiet: bool) -> None:
 
 async def _converge_and_judge(cluster: ClusterClient, service: WaitTarget, quiet: bool) -> Progress:
     """Wait for a service, and after an update also for the watch of its errors."""
-    from .converge import RolledBackError, converge
+    from .converge import RolledBackError, converge, require_open_routes
     from .error_watch import judge_update
     from .show.progress_display import ProgressDisplay
 
@@ -94,6 +95,8 @@ async def _converge_and_judge(cluster: ClusterClient, service: WaitTarget, quiet
         raise
     if is_update:
         await judge_update(cluster, moment.detail, waits=True, quiet=quiet)
+    if service.checks_routes:
+        await require_open_routes(cluster, id)
     return moment
 
 

@@ -615,6 +615,7 @@ converge_quick_ends = 5  # after this many quick failures in a row, waiting long
 converge_unhealthy_s = 30.0  # plus two health intervals; then a command fails for a task that stays unhealthy
 converge_data_wait_s = 8.0  # then a command fails if a task waits for its data without a time limit
 converge_server_wait_s = 15.0  # then a command fails if a task waits for the files of another database server
+converge_route_wait_s = 15.0  # then an update fails if running tasks lack the port of a new route
 converge_stop_margin_s = 120.0  # in addition to the grace period and drain time of a service that will stop
 failure_output_lines = 10  # of a failed task, shown by commands that wait and by `service why`
 failure_output_line_bytes = 1_000  # a longer one of these lines is cut in the middle

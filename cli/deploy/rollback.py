@@ -87,6 +87,8 @@ def report_mixed_releases(host: Host, name: str, release: int) -> None:
 
 async def print_mixed_releases(cluster: ClusterClient, name: str, release: int) -> None:
     """Like `report_mixed_releases`, for a caller that is connected."""
-    text = mixed_releases_text(name, await cluster.services())
-    if text and not is_left_to_others(await _stored_history(cluster, name) or [], release):
+    history = await _stored_history(cluster, name) or []
+    own = next((each for each in history if release and each.number == release), None)
+    text = mixed_releases_text(name, await cluster.services(), own)
+    if text and not is_left_to_others(history, release):
         echo(text, err=True)

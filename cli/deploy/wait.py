@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
+from dataclasses import replace
 from enum import Enum, auto
 from functools import partial
 
@@ -10,7 +11,7 @@ import click
 from click import echo
 
 from cli.app import INTERRUPTED, print_notes, print_warnings, run
-from cli.converge import converge, following, with_last_output
+from cli.converge import closed_route_of, converge, following, with_last_output
 from cli.error_watch import judge_release, lasting_watches, open_watches, wait_for_rollbacks
 from cli.show.convergence import DataAwaitedError
 from cli.show.release_verdict import ReleaseVerdict
@@ -24,8 +25,6 @@ from covey.client.views import Progress, ServiceDetail, StackAction, StackStep
 from covey.errors import CoveyError
 from covey.model.objects import ErrorWatch
 from covey.model.problem import ClusterProblem, ProblemKind
-from covey.model.routing.closed_routes import closed_route_text
-from covey.model.services.serving import is_healthy
 from covey.model.states import ReleaseOutcome
 from covey.model.updates.history import AUTOMATIC
 from covey.model.updates.lingering import rollout_lingering_ns
@@ -146,7 +145,11 @@ class _ReleaseWait:
 
         def show(step: StackStep, moment: Progress) -> None:
             state, detail = assess_service(moment, _goal(step), step.revision_before), moment.detail
-            display.update(step.name, state)
+            closed = closed_route_of(moment).partition(";")[0]
+            display.update(
+                step.name,
+                replace(state, converged=False, summary=f"waiting, as {closed}") if closed else state,
+            )
             parked.discard(step.id)
             if state.converged and not state.failure and (detail.service.trial or detail.awaited_promotions):
                 parked.add(step.id)
@@ -283,5 +286,4 @@ async def _error_of(
         if isinstance(error, DataAwaitedError):
             stuck.add(step.name)
         return str(error)
-    serving = [task for task in moment.tasks if is_healthy(task) and not task.canary]
-    return closed_route_text(moment.detail.stable.spec, serving)
+    return closed_route_of(moment)

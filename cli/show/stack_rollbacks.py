@@ -87,7 +87,7 @@ def _remedy(name: str, members: Sequence[ServiceDetail]) -> str:
     )
 
 
-def mixed_releases_text(name: str, services: Sequence[ServiceDetail]) -> str:
+def mixed_releases_text(name: str, services: Sequence[ServiceDetail], release: Release | None = None) -> str:
     """Say which services the last deploy has updated and which not, and what to do; empty if no rollback is needed."""
     members = [each for each in services if stack_of(each.revision.spec.labels) == name]
     remedy = f"To recover, {_remedy(name, members)}."
@@ -101,9 +101,15 @@ def mixed_releases_text(name: str, services: Sequence[ServiceDetail]) -> str:
     failed = sorted(each.service.name for each in members if _is_missing(each, last))
     if "updated" in groups and failed:
         groups["not ready"] = failed
+    release = release or Release()
+    judged = {each.name for each in release.services if each.outcome is ReleaseOutcome.FAILED}
+    if judged and release.pruned and not groups:
+        gone = ", ".join(release.pruned)
+        return f"No rollback brings back {gone}. To recover, deploy a fix, or the earlier files with --prune."
     if len(groups) < 2 and len(groups.get(_PARTLY, ())) < 2:
         is_kept = any(is_kept_for_data(each.service) for each in members)
-        return remedy if is_kept or paused_members(name, services) else ""
+        has_harmed = judged.intersection(groups.get("updated", ()))
+        return remedy if is_kept or has_harmed or paused_members(name, services) else ""
     found = "; ".join(f"{state}: {', '.join(names)}" for state, names in sorted(groups.items(), reverse=True))
     return f"The services of stack {name} are on different releases ({found}).\n{remedy}"
 

@@ -78,7 +78,7 @@ def plan_undo(
             plan.skipped.append(member.service.name)
     if pruned := dict.fromkeys(name for each in undone for name in each.pruned if name not in services):
         plan.notes.append(
-            f"Skipped {', '.join(pruned)}: pruned by the deploy; to undo that, deploy the earlier files"
+            f"Skipped {', '.join(pruned)}: pruned by the deploy; to undo that, deploy the earlier files with --prune"
         )
         plan.skipped += pruned
     return plan

@@ -30,6 +30,7 @@ from covey.client.views import ServiceDetail
 from covey.errors import NotFound
 from covey.ids import abbreviates, short_id_text
 from covey.model.names import default_name
+from covey.model.routing.routes import routed_ports
 from covey.model.specs import EndpointSpec, FileReference, ServiceSpec
 from covey.model.states import ServiceModeKind, UpdateState
 from covey.parse import container
@@ -242,8 +243,14 @@ async def _update(
         return dataclasses.replace(_unchanged(before, only_image), image=image)
     restarts = after.revision.restart_generation != before.revision.restart_generation
     goal = ConvergeGoal.UPDATE if restarts else ConvergeGoal.TASKS
+    old_ports, new_ports = (routed_ports(each.revision.spec.endpoint) for each in (before, after))
     return WaitTarget(
-        before.service.id, before.service.name, goal, revision_before=before.revision.number, image=image
+        before.service.id,
+        before.service.name,
+        goal,
+        revision_before=before.revision.number,
+        image=image,
+        checks_routes=not (restarts or new_ports <= old_ports),
     )
 
 

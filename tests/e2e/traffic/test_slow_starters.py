@@ -72,4 +72,8 @@ def test_a_check_finds_its_own_task_by_name_and_a_closed_route_fails(dev: DevClu
     assert f"does not follow changes of mounted files ({tmp_path / 'app.conf'})" in said
     assert "`configs`" in said
     dev.covey("service", "update", "--detach", "--update-start-deadline", "3s", "shop_web")
-    assert "routed port 8080 is closed: task shop_web.1 listens only on 80;" in deploy(8080, code=1)
+    said = deploy(8080, code=1)
+    assert "routed port 8080 is closed: task shop_web.1 listens only on 80;" in said
+    assert "waiting, as routed port 8080 is closed" in said
+    assert "go back with `covey stack rollback shop`" in said
+    assert "routed port 8080 is closed" in dev.covey("service", "why", "shop_web")

@@ -1,11 +1,13 @@
 """The advice for a failed release."""
 
 import pytest
+from msgspec.structs import replace
 
 from cli.show.stack_rollbacks import mixed_releases_text
 from cli.show.stacks import summary_text
 from covey.client.views import ServiceDetail
 from covey.model.objects import Service
+from covey.model.states import ReleaseOutcome
 from covey.wire.codec import from_message
 from covey.wording.releases import target_text
 from gateway.dashboard.pages.problems import card_advice
@@ -49,6 +51,21 @@ def test_a_failed_release_gets_one_piece_of_advice(more: str) -> None:
     assert ("update paused" in said, said.count(BACK), said.count("`covey ")) == (True, 1, 1)
     assert why(world).startswith(f"go back with {BACK}")
     assert_advised_once(world)
+
+
+def test_a_release_that_fails_without_a_paused_update_gets_advice() -> None:
+    world = started()
+    world.play("deploy app image=app:2; worker image=w:2\nrun 4s")
+    details = [
+        from_message(service_detail(world.tables, e), ServiceDetail) for e in world.tables.all(Service)
+    ]
+    release = history(world)[-1]
+    assert not mixed_releases_text("stack", details, release)
+    entries = tuple(replace(each, outcome=ReleaseOutcome.FAILED) for each in release.services)
+    release = replace(release, services=entries)
+    assert BACK in mixed_releases_text("stack", details, release)
+    renamed = mixed_releases_text("stack", [], replace(release, pruned=("old",)))
+    assert ("the earlier files with --prune" in renamed, BACK in renamed) == (True, False)
 
 
 def assert_advised_once(world: World) -> None:
