@@ -30,7 +30,8 @@ services:
     entrypoint: [sh, -c, "date > /var/lib/postgresql/data/PG_VERSION; exec sleep 999"]
     stop_grace_period: 100ms
     volumes: [rows:/var/lib/postgresql/data]
-    deploy: {x-volume-sharing: exclusive, update_config: {monitor: 3s}, rollback_config: {monitor: 100ms}}
+    x-volume-sharing: exclusive
+    deploy: {update_config: {monitor: 3s}, rollback_config: {monitor: 100ms}}
 volumes: {rows: {}}
 """
 GOOD, BROKEN = "exec sleep 999", "exit 3"
