@@ -136,7 +136,12 @@ def test_all_rows_are_back_on_blank_hosts(dev: SeveralManagers, secret: Path, tm
     token = dev.covey("join-token", "-q", "worker").strip()
     dev.covey("join", "--token", token, "--advertise-addr", address_of("w1"), address_of("m1"), node="w1")
     assert dev.covey("backup", "restore", "cluster.images", timeout_s=LONG_S) == f"{IMAGE}\n"
-    dev.until("both to wait", lambda: dev.covey("cluster", "status").count("covey backup restore") == 2)
+    dev.until(
+        "both to wait",
+        lambda: all(
+            "covey node recover" in dev.covey("service", "why", each) for each in ("copied", "dumped")
+        ),
+    )
     assert dev.running("copied") == dev.running("dumped") == []
     saved = {"cluster.images": 2, "cluster.state": 2, "copied.1.copied": 1, "dumped.1.dump": 1}
     assert backups(dev) == saved
