@@ -26,6 +26,7 @@ from .automatic_rollback import roll_back_release, roll_back_update
 from .error_judge import REQUESTS_MIN, ErrorJudge
 from .error_watches import (
     changed_by,
+    has_closed_route,
     has_settled,
     is_in_force,
     is_still_judged,
@@ -47,7 +48,8 @@ _OVERTAKEN = "it has failed or was replaced before the watch ended"
 class _Judging:
     """A watch that counts. Until it `has_all` changed services in their new version, it can only fail.
 
-    It begins before that if only services are left that the route does not need, and begins again with the last one.
+    It begins before that if only services are left that the route does not need, or if an update waits at a closed
+    port, and begins again with the last one.
     """
 
     watch: ErrorWatch
@@ -147,7 +149,7 @@ class ErrorWatcher:
             unsettled = {each.id for each in changed if not has_settled(draft, each)}
             has_served = len(unsettled) < len(changed) and unsettled.isdisjoint(needed_by(draft, service))
             if known is None or known.watch != watch or not unsettled:
-                if has_served or not unsettled:
+                if has_served or not unsettled or has_closed_route(draft, service):
                     judge, outages = ErrorJudge(watch.before, total, now_ms), Outages(changed, now_ms)
                     self._judges[service.id] = _Judging(watch, judge, outages, has_all=not unsettled)
                 return

@@ -5,6 +5,8 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from covey.model.objects import ErrorWatch, Release, Revision, Service, Task
+from covey.model.routing.closed_routes import closed_route_text
+from covey.model.services.serving import is_healthy
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseOutcome
 from covey.model.updates.error_limits import judged_revisions
@@ -155,6 +157,15 @@ def changed_by(view: View, service: Service, watch: ErrorWatch) -> list[Service]
     for release in releases_of(view, service, watch.earlier_releases):
         ids += (each.service_id for each in changed_services(release))
     return list(filter(None, (view.get(Service, id) for id in dict.fromkeys(ids))))
+
+
+def has_closed_route(view: View, service: Service) -> bool:
+    """Tell whether a new task runs, and lacks a routed port. Its update then replaces no further task."""
+    tasks = (
+        each for each in view.find(Task, BY_SERVICE, service.id) if each.revision_id == service.revision_id
+    )
+    running = (each for each in tasks if is_healthy(each) and not each.canary)
+    return bool(closed_route_text(current_revision(view, service).spec, running))
 
 
 def has_settled(view: View, service: Service) -> bool:
