@@ -1,6 +1,7 @@
 """The planner that stores the outcomes of releases, and deletes the history of a stack that was removed."""
 
 from collections.abc import Iterable
+from functools import partial
 from random import Random
 
 from msgspec.structs import replace
@@ -16,6 +17,8 @@ from manager.store.transaction import Change
 from .outcomes import StartTimer, has_recovered, with_awaited, with_outcomes
 from .stacks import services_of, stored_history
 
+_Timers = dict[tuple[str, str, int], StartTimer]  # by release, service and restart generation
+
 
 class OutcomeRecorder:
     """Runs after the orchestrator, on the same draft. So the end of a rollout and its outcome are one transaction.
@@ -27,9 +30,7 @@ class OutcomeRecorder:
         self._rng = rng
         self._dirty = set[str]()  # stacks
         self._watched = dict[str, set[str]]()  # by stack: the ids of the services whose changes matter
-        self._timers = dict[
-            str, dict[tuple[str, int], StartTimer]
-        ]()  # by stack, service and restart generation
+        self._timers = dict[str, _Timers]()  # by stack
         self._due_ms = dict[str, int]()  # by stack
 
     @property
@@ -67,7 +68,7 @@ class OutcomeRecorder:
             self._plan_stack(PlanContext(draft, self._rng, now_ms, now_ns, 0, 0), stack)
 
     def _plan_stack(self, plan: PlanContext, stack: str) -> None:
-        known, timers = self._timers.pop(stack, {}), dict[tuple[str, int], StartTimer]()
+        known, timers = self._timers.pop(stack, {}), _Timers()
         self._due_ms.pop(stack, None)
         self._watched.pop(stack, None)
         history = stored_history(plan.draft, stack)
@@ -76,12 +77,13 @@ class OutcomeRecorder:
                 plan.draft.delete(Release, release.id)
             return
 
-        def timer_of(revision: Revision) -> StartTimer:
-            key = revision.service_id, revision.restart_generation
+        def timer_in(release: Release, revision: Revision) -> StartTimer:
+            key = release.id, revision.service_id, revision.restart_generation
             return timers.setdefault(key, known.get(key) or StartTimer())
 
         last, watched = numbered(history)[-1:], set[str]()
         for stored in history:
+            timer_of = partial(timer_in, stored)
             release, may_recover = with_outcomes(plan, stored, timer_of), stored in last
             if may_recover and has_recovered(plan, release, timer_of):
                 release = replace(release, recovered=True)

@@ -90,6 +90,15 @@ def test_the_leader_records_the_outcome(script: str, outcome: str, reason: str, 
     assert (bool(last.reason), bool(last.ended_at_ns)) == (bool(reason), outcome != "in progress")
 
 
+def test_the_release_after_a_failed_one_has_a_deadline_of_its_own() -> None:
+    world = started()
+    world.play("hold n:1 preparing\ndeploy new image=n:1 start-deadline=9s\nrun 20s")
+    world.play("deploy new replicas=2\nrun 5s")
+    assert outcomes(world) == ["succeeded", "failed", "in progress"]
+    world.run(10)
+    assert outcomes(world) == ["succeeded", "failed", "failed"]
+
+
 @pytest.mark.parametrize(
     ("script", "outcome"),
     [
