@@ -5,7 +5,7 @@ ports, or after `task_listen_wait_ms`. Jobs, one-off tasks and tasks on the host
 owner of a sidecar, since the sidecar may be the one that listens, and starts only afterwards.
 
 Every task with routes also tells the managers which of their ports are open. Once all are, nothing is read any more,
-until a route gets another port.
+until a route gets another port. A task with neither routes nor a check tells of its published ports, until one is open.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -19,8 +19,8 @@ from covey import limits
 from covey.model.names import listed
 from covey.model.objects import PortScan
 from covey.model.reasons import TaskReason
-from covey.model.routing.routes import routed_ports, uses_ingress
-from covey.model.states import HealthState, Protocol, TaskState
+from covey.model.routing.routes import published_tcp_ports, routed_ports, uses_ingress
+from covey.model.states import HealthState, TaskState
 
 from .assignment_cache import AssignmentCache
 from .container import uses_host_network
@@ -60,17 +60,17 @@ class PortScans:
         if revision is None or not _runs_on(record) or record.one_off or assignments.is_job(record.task):
             return
         endpoint = revision.spec.endpoint
-        routed = routed_ports(endpoint)
-        published = frozenset(each.target_port for each in endpoint.ports if each.protocol is Protocol.TCP)
-        if uses_host_network(revision) or (id in self._watches and self._watches[id].routed == routed):
+        routed, published = routed_ports(endpoint), published_tcp_ports(endpoint)
+        watch = self._watches.get(id)
+        if uses_host_network(revision) or (watch and (watch.routed, watch.published) == (routed, published)):
             return
         if record.status.state is TaskState.STARTING and record.check is None:
             record.awaits_port = bool(routed or published)
         if record.status.ports is None and uses_ingress(endpoint):  # it can get a route while it runs
             record.status = replace(record.status, ports=PortScan())
-        if watch := self._watches.get(id):
-            watch.routed = routed
-        elif _is_awaited(record, routed):
+        if watch:
+            watch.routed, watch.published = routed, published
+        elif _is_awaited(record, routed, published):
             watch = self._watches[id] = _Watch(now_ms, routed, published)
         if watch and not watch.in_progress:
             self._due_ms[id] = now_ms
@@ -98,8 +98,9 @@ class PortScans:
         if record is None or not _runs_on(record):
             return False
         before, waited_ms, found = record.status, now_ms - watch.since_ms, event.listeners
-        if watch.routed:
-            scan = None if found is None else _scan(found, watch.routed, _ingress_addresses(assignments, id))
+        if watch.routed or before.ports is not None:
+            told = watch.routed or watch.published
+            scan = None if found is None else _scan(found, told, _ingress_addresses(assignments, id))
             record.status = replace(record.status, ports=scan)
         is_news = record.status != before and before.state is TaskState.RUNNING
         if record.awaits_port:
@@ -109,7 +110,7 @@ class PortScans:
                 record.awaits_port = False
             elif waited_ms >= LISTEN_WAIT_SHOWN_MS:
                 is_news = _show_wait(record, wanted, found or ())
-        if _is_awaited(record, watch.routed):
+        if _is_awaited(record, watch.routed, watch.published):
             most_ms = STARTING_SCAN_PAUSE_MS_MAX if record.awaits_port else SCAN_PAUSE_MS_MAX
             watch.in_progress, self._watches[id] = False, watch
             self._due_ms[id] = now_ms + min(max(waited_ms // 10, SCAN_PAUSE_MS_MIN), most_ms)
@@ -121,8 +122,11 @@ def _runs_on(record: TaskRecord) -> bool:
     return record.container is ContainerPhase.RUNNING and not is_ending
 
 
-def _is_awaited(record: TaskRecord, routed: frozenset[int]) -> bool:
-    return record.awaits_port or not routed.issubset(record.status.ports.open if record.status.ports else ())
+def _is_awaited(record: TaskRecord, routed: frozenset[int], published: frozenset[int]) -> bool:
+    scan = record.status.ports
+    if published and not routed and scan is not None and record.check is None:
+        return record.awaits_port or published.isdisjoint(scan.open)
+    return record.awaits_port or not routed.issubset(scan.open if scan else ())
 
 
 def _has_sidecar(task_id: str, records: Mapping[str, TaskRecord]) -> bool:

@@ -434,7 +434,7 @@ class TaskRecord:
             paused=self.status.paused and not state.terminal,
             limits_hit=hit,
             database=self.status.database,
-            ports=None if state.terminal else self.status.ports,
+            ports=self.status.ports,
             inspection=self._inspection_with(self.unwritten_at_exit)
             if state.terminal
             else self.status.inspection,

@@ -815,7 +815,8 @@ class MountInspection(Part, frozen=True):
 class PortScan(Part, frozen=True):
     """What a node has seen of the sockets of a task that routes can reach.
 
-    `open` are the routed ports on which it has listened. `listening` names all its ports, for people.
+    `open` are the routed ports on which it has listened; without routes, the published ones. `listening` names all its
+    ports, for people.
     """
 
     open: tuple[int, ...] = ()

@@ -9,7 +9,7 @@ from covey.derived.waits import Waits
 from covey.model.images.platforms import made_for
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.placement.constraint import parse_all
-from covey.model.routing.closed_routes import closed_route_text
+from covey.model.routing.closed_routes import closed_published_text, closed_route_text
 from covey.model.services.schedules import last_run, running_run
 from covey.model.services.serving import serves
 from covey.model.services.slot_key import SlotKey, slot_key
@@ -54,6 +54,8 @@ class ServiceContext:
     """See `_exceeds_max_replicas`."""
     earlier_revision: Revision | None = None
     """A cache of `revision_for_new_slots`."""
+    earlier_ports: frozenset[int] | None = None
+    """A cache of `_opened_before`."""
     missing_slots: int = 0
     """How many slots are to be opened once everything else is done: see `wanted_slots.SlotsToOpen`."""
     predecessors: dict[SlotKey, list[Task]] = field(default_factory=dict[SlotKey, list[Task]])
@@ -248,14 +250,23 @@ class ServiceContext:
         return serves(self.plan.draft, task)
 
     def closed_route(self, task: Task) -> str:
-        """Say which routed port an update still waits for in a new task that runs; empty if none.
+        """Say which routed or published port an update still waits for in a new task that runs; empty if none.
 
         A rollback waits for none. Nor does the owner of a sidecar, which may listen only once the update is complete.
         """
         if task.status.state is not TaskState.RUNNING or self.service.update_status.state.rollback:
             return ""
-        why = closed_route_text(self.revision.spec, (task,))
+        spec = self.revision.spec
+        why = closed_route_text(spec, (task,)) or closed_published_text(spec, task, self._opened_before)
         return "" if why and sidecar_services(self.plan.draft, self.service.name) else why
+
+    def _opened_before(self) -> frozenset[int]:
+        """Return the ports on which tasks of other revisions have listened, including those that have ended."""
+        if self.earlier_ports is None:
+            tasks = self.plan.draft.find(Task, BY_SERVICE, self.service.id)
+            scans = (task.status.ports for task in tasks if task.revision_id != self.revision.id)
+            self.earlier_ports = frozenset(port for scan in scans if scan for port in scan.open)
+        return self.earlier_ports
 
     def create(
         self,

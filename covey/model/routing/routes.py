@@ -14,7 +14,7 @@ from covey.model.nodes.conditions import why_no_routes
 from covey.model.objects import Cluster, Node
 from covey.model.quantity import duration_text
 from covey.model.specs import EndpointSpec, HttpRoute, RouteSettings
-from covey.model.states import NodeState, PublishMode
+from covey.model.states import NodeState, Protocol, PublishMode
 
 T = TypeVar("T")
 
@@ -42,6 +42,11 @@ def uses_ingress(endpoint: EndpointSpec) -> bool:
 def routed_ports(endpoint: EndpointSpec) -> frozenset[int]:
     """Return the ports of tasks to which routes lead."""
     return frozenset(route.target_port for route in endpoint.routes if not route.redirect_host)
+
+
+def published_tcp_ports(endpoint: EndpointSpec) -> frozenset[int]:
+    """Return the ports of tasks to which published TCP ports lead."""
+    return frozenset(port.target_port for port in endpoint.ports if port.protocol is Protocol.TCP)
 
 
 def proxy_protocol_subnets(settings: RouteSettings | None) -> tuple[str, ...]:

@@ -150,6 +150,19 @@ def test_sockets_are_read_again_when_a_route_gets_another_port(before: EndpointS
     assert (reported(host).state, reported(host).ports) == (S.RUNNING, PortScan((81,), "81"))
 
 
+def test_a_published_port_is_told_when_it_opens_late_and_after_the_end_of_the_task() -> None:
+    host = started(web(PUBLISHED), "0.0.0.0:3000")
+    wait(host, limits.task_listen_wait_ms / 1000 + 1)
+    assert (reported(host).state, reported(host).ports) == (S.RUNNING, PortScan((), "3000"))
+    host = host.restart()
+    host.listening = sockets("0.0.0.0:80")
+    wait(host, 3)
+    assert (reported(host).ports, host.tasks.wake_ms) == (PortScan((80,), "80"), None)
+    host.end("t", 0)
+    host.run()
+    assert (reported(host).state, reported(host).ports) == (S.COMPLETE, PortScan((80,), "80"))
+
+
 def test_the_next_agent_goes_on_waiting() -> None:
     host = started(web(ROUTED))
     wait(host, 5)

@@ -4,21 +4,25 @@ import pytest
 from msgspec.structs import replace
 
 from covey.model.objects import Node, PortScan, Revision, Task, TaskStatus
-from covey.model.specs import EndpointSpec, HttpRoute
-from covey.model.states import TaskState, UpdateState
+from covey.model.specs import EndpointSpec, HttpRoute, PortConfig
+from covey.model.states import HealthState, TaskState, UpdateState
 from manager.control.services.changes import update_service
 from manager.control.services.notes import closed_route_notes
 from tests.support.planners.scenario import FRESH, World, spec_with
 
 ROUTED = EndpointSpec(routes=(HttpRoute("app.test", target_port=80),))
+PUBLISHED = EndpointSpec(ports=(PortConfig(target_port=80, published_port=8080),))
 
 
 class Listening(World):
     """Tasks of the image `app:deaf` listen only on loopback."""
 
+    endpoint = ROUTED
+    health = HealthState.NONE
+
     def _status(self, task: Task, node: Node, state: TaskState) -> TaskStatus:
-        scan = PortScan((), "127.0.0.1:80") if self._image(task) == "app:deaf" else PortScan((80,), "80")
-        return replace(super()._status(task, node, state), ports=scan)
+        scan = PortScan((), "127.0.0.1:80") if "deaf" in self._image(task) else PortScan((80,), "80")
+        return replace(super()._status(task, node, state), ports=scan, health=self.health)
 
     def _image(self, task: Task) -> str:
         return self.tables.get(Revision, task.revision_id).spec.task.container.image
@@ -29,11 +33,11 @@ class Listening(World):
     def begin(self, words: str, image: str = "app:1") -> None:
         self.play("nodes a b")
         spec = spec_with(replace(FRESH, name="app"), f"image={image} start-deadline=20s {words}".split())
-        self.create(replace(spec, endpoint=ROUTED))
+        self.create(replace(spec, endpoint=self.endpoint))
         self.run(2)
 
     def change(self, image: str, seconds: float) -> UpdateState:
-        spec = replace(spec_with(self.revision("svc-app").spec, [f"image={image}"]), endpoint=ROUTED)
+        spec = replace(spec_with(self.revision("svc-app").spec, [f"image={image}"]), endpoint=self.endpoint)
         version = self.service("svc-app").meta.version
         self.write(lambda draft: update_service(draft, "svc-app", version, spec, self.rng))
         self.run(seconds)
@@ -101,3 +105,26 @@ def test_the_owner_of_a_sidecar_waits_for_no_port() -> None:
     world.begin("replicas=1")
     world.play("create side network-of=app\nrun 2s")
     assert world.change("app:deaf", 10) is UpdateState.COMPLETED
+
+
+@pytest.mark.parametrize(("replicas", "kept"), [(1, 0), (3, 2)])
+def test_updates_stop_at_a_published_port_that_was_open_before(replicas: int, kept: int) -> None:
+    world = Listening()
+    world.endpoint = PUBLISHED
+    world.begin(f"replicas={replicas}")
+    for image in ("app:deaf", "app:deaf2"):
+        assert world.change(image, 25) is UpdateState.PAUSED
+        assert "published target port 80 is closed" in world.service("svc-app").update_status.message
+        assert world.images() == ["app:1"] * kept + [image]
+
+
+@pytest.mark.parametrize(
+    ("first", "health"), [("app:deaf", HealthState.NONE), ("app:1", HealthState.HEALTHY)]
+)
+def test_a_published_port_that_was_never_open_or_has_a_check_stops_nothing(
+    first: str, health: HealthState
+) -> None:
+    world = Listening()
+    world.endpoint, world.health = PUBLISHED, health
+    world.begin("replicas=2", first)
+    assert world.change("app:deaf2", 15) is UpdateState.COMPLETED
