@@ -61,7 +61,7 @@ CLUSTER_RESTORE: Headings = {
     OTHER_OPTIONS: "data-path-addr",
 }
 CLUSTER_UPDATE: Headings = {
-    COMMON: "backup notify* risky-changes",
+    COMMON: "backup volume-backup notify* risky-changes",
     "Tasks and nodes": "data-wait rebalance-after task-history-limit dispatcher-heartbeat",
     "Routes": "route-* new-node-routes",
     "Security": "autolock cert-expiry encrypt-networks tunnel-rotation ingress confinement",

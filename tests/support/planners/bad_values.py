@@ -109,6 +109,7 @@ BAD: dict[str, object] = {
     "backup.no_data_check": None,
     "backup_command": "a\0b",
     "backup_database": "oracle",
+    "no_backup": None,
     **{f"task.placement.rules.{name}": ("a b",) for name in ("near", "away")},
     "task.placement.rules.pack": True,  # without reservations
     "endpoint.routes[].host": "a;b",

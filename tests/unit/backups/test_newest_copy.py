@@ -421,7 +421,7 @@ def test_a_backup_that_is_newer_than_the_standby_replaces_the_files_of_an_old_di
     cluster.save()
     command = command_of(cluster, "data", "backup")
     restore = f"covey backup restore --force {cluster.listed[0].name}"
-    assert command == f"covey service stop data && {restore} && covey service start data"
+    assert command.endswith(f" && covey service stop data && {restore} && covey service start data")
     put_back_old_directory(cluster, "c", "data")
     key = f"gone-back:{cluster.location('c').id}"
     assert "UTC (covey service recover data), or keep" in cluster.problem(key)

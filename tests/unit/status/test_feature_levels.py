@@ -266,7 +266,7 @@ def test_a_leader_refuses_every_kind_of_spec_with_an_option_above_the_level(
             bindings = [*control.bindings(), *FileServer(store, Random(1), "n1").bindings()]
             handler: Any = next(each.handler for each in bindings if each.method.request is type(request_))
             with pytest.raises(FailedPrecondition, match=f"{what} can be used once all managers"):
-                await handler(request_, None)
+                await handler(request_, Caller(Role.LOCAL))
 
     with redeclared(*LATER):
         asyncio.run(story())

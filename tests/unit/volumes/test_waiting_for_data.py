@@ -293,8 +293,8 @@ def test_an_update_whose_volumes_are_on_two_nodes_leaves_the_old_task_running() 
     cluster.run(7)
     status = cluster.service(id).update_status
     assert (cluster.where(id), status.state) == (["c"], UpdateState.PAUSED)
-    assert "volume data is on node c (but logs is on b)" in status.message
-    assert "covey volume move data --to b --from c" in status.message
+    assert "volume logs is on node b (but data is on c)" in status.message
+    assert "covey volume move logs --to c --from b" in status.message
 
 
 @pytest.mark.parametrize("wait", ["forever", "20s"])
