@@ -108,6 +108,12 @@ def check_container(spec: ServiceSpec) -> None:
             name, equals, value = variable.partition("=")
             if fault := variable_fault(variable):
                 raise InvalidArgument(f"env: {name + (equals and '=...')!r} {fault}")
+            size = len(variable.encode(errors="replace"))
+            if size >= limits.variable_bytes_max and _OPEN not in value:
+                raise InvalidArgument(
+                    f"env: {name[:80]!r} has {size} bytes with its value, and Linux starts no program with more "
+                    f"than {limits.variable_bytes_max - 1}; give it to the service as a file, in a config or a secret"
+                )
             _check(spec, f"env {name}", value, _text_fault, _text_fault)
     with checking("mount"):
         for mount in container.mounts:

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.objects import Node, Task
 from covey.model.specs import ContainerSpec, Mount, NodeSpec, ServiceMode, ServiceSpec, TaskSpec
@@ -146,6 +147,14 @@ def test_invalid_templates_are_refused_when_the_service_is_created(asked: Servic
     with pytest.raises(InvalidArgument) as refusal:
         expansion.check_container(asked)
     assert sentence in str(refusal.value)
+
+
+def test_a_variable_with_which_no_program_starts_is_refused() -> None:
+    longest = "KEY=" + "x" * (limits.variable_bytes_max - len("KEY=\0"))
+    expansion.check_container(spec(env=(longest,)))
+    for variable in (longest + "x", longest[:-1] + "ä"):
+        with pytest.raises(InvalidArgument, match=r"env: 'KEY' has 131072 bytes .* as a file"):
+            expansion.check_container(spec(env=(variable,)))
 
 
 def test_templates_with_node_labels_are_only_checked_on_the_node() -> None:
