@@ -22,7 +22,7 @@ label_length_bytes_max = 4096
 spec_bytes_max = 512 * 1024
 service_ports_max = 20_000  # with ranges filled in; `spec_bytes_max` may allow as few as 8,000
 secret_bytes_max = 500 * 1024  # as in Docker
-variable_bytes_max = 128 * 1024  # with its name, also from a secret: the kernel takes no longer one
+variable_bytes_max = 128 * 1024  # with its name, or of one argument: the kernel takes no longer one
 secret_variables_bytes_max = (
     1024 * 1024
 )  # of all such secrets of a container: half of the kernel's usual limit

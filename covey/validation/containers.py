@@ -205,7 +205,7 @@ def _check_users(container: ContainerSpec) -> None:
 
 
 def _check_texts(container: ContainerSpec) -> None:
-    """Refuse zero bytes: arguments and paths would end there."""
+    """Refuse zero bytes, at which arguments and paths would end, and words with which Linux starts no program."""
     texts = {
         "entrypoint": container.command,
         "args": container.args,
@@ -218,6 +218,9 @@ def _check_texts(container: ContainerSpec) -> None:
         for value in values:
             if "\0" in value:
                 raise invalid(field, value[:80], "contains a zero byte; remove it")
+            if len(value.encode(errors="replace")) >= limits.variable_bytes_max:
+                most = limits.variable_bytes_max - 1
+                raise invalid(field, value[:80], f"has more than {most} bytes; put it into a config instead")
 
 
 def _check_kernel_settings(container: ContainerSpec) -> None:

@@ -448,3 +448,11 @@ def test_a_bad_value_in_any_field_is_refused(path: str) -> None:
     validate.check_service(bare)
     with pytest.raises(InvalidArgument):
         validate.check_service(put(bare, path, BAD[path]))
+
+
+@pytest.mark.parametrize("field", ["command", "args"])
+def test_an_argument_with_which_no_program_starts_is_refused(field: str) -> None:
+    longest = "x" * (limits.variable_bytes_max - 1)
+    validate.check_service(container(**{field: (longest,)}))
+    with pytest.raises(InvalidArgument, match="has more than 131071 bytes; put it into a config"):
+        validate.check_service(container(**{field: (longest + "x",)}))
