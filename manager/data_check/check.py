@@ -67,10 +67,10 @@ def judge(
     are the texts of further risks, so that one refusal names all. The services `removed_later` go once the change has
     succeeded.
     """
-    changed = _changed(draft)
-    risks = _risks(draft, changed, removed_later)
+    risks = find_risks(draft, removed_later)
     if not (texts := list(dict.fromkeys([*others, *(each.text for each in risks)]))):
         return RiskReport([])
+    changed = _changed(draft)
     needed = risk_code([*others, *(each.key for each in risks)])
     labels = (current_revision(draft, each).spec.labels.get(ACCEPT_RISK_LABEL) for each in changed)
     only_warns = any(each.spec.refuse_risky_changes is False for each in draft.all(Cluster))
@@ -93,13 +93,9 @@ def judge(
     raise FailedPrecondition("\n".join([*_that_fit(texts, limits.status_message_chars_max // 2), way_out]))
 
 
-def find_risks(draft: Draft) -> list[Risk]:
+def find_risks(draft: Draft, removed_later: Collection[str] = ()) -> list[Risk]:
     """List what a draft does to data, compared with its base."""
-    return _risks(draft, _changed(draft), ())
-
-
-def _risks(draft: Draft, changed: Sequence[Service], removed_later: Collection[str]) -> list[Risk]:
-    risks = list[Risk]()
+    risks, changed = list[Risk](), _changed(draft)
     for each in (each for service in changed for each in comparisons(draft, service)):
         unnamed = list(databases.anonymous_data(each))
         risks += unnamed or paths.path_risks(each)

@@ -51,7 +51,7 @@ def test_each_command_and_each_choice_happens_in_some_run() -> None:
 def _overlook(patch: pytest.MonkeyPatch, kind: RiskKind) -> None:
     find_risks = check.find_risks
     patch.setattr(
-        check, "find_risks", lambda draft: [each for each in find_risks(draft) if each.kind is not kind]
+        check, "find_risks", lambda *given: [each for each in find_risks(*given) if each.kind is not kind]
     )
 
 
