@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from covey.model.data_waits import awaits_data
 from covey.model.objects import Release, ReleasedService, Revision, Service, Task
 from covey.model.states import ReleaseKind, ReleaseOutcome, TaskState
 from manager.store.transaction import Commit
@@ -167,10 +168,16 @@ class OutcomesAreTrue(Promise):
                 or self._has_closed_route(service)
                 or change.has_failed_task
                 or waits_in_vain
+                or self._lacks_files(service)
                 or self._is_late(change)
             )
             return "" if has_cause or self._has_failed_before(change) else "nothing of it has failed"
         return "" if entry.outcome is _OPEN or change.was_replaced else "nobody has changed it again"
+
+    def _lacks_files(self, service: Service | None) -> bool:
+        """Whether a task of a service waits for its data, or any task while the service waits for others."""
+        ids = {each.service_id for each in self.world.tables.all(Task) if awaits_data(each)}
+        return service is not None and (service.id in ids or bool(ids and (service.hold or service.awaited)))
 
     def _why_no_success(self, change: _Change) -> str:
         world, spec, id = self.world, change.revision.spec, change.revision.service_id
