@@ -15,8 +15,8 @@ from covey.model import objects as o
 from covey.model.states import NodeState, VolumeState
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import Volume, VolumeList
-from covey.wire.method import Caller, bind
-from covey.wire.services import NodeCallsService
+from covey.wire.method import Caller, Method, bind
+from covey.wire.services import BackupsService, NodeCallsService
 from manager.store.draft import Draft
 from tests.support.commands.cli_command import covey
 from tests.support.commands.fake_cluster import FakeCluster
@@ -52,7 +52,12 @@ def _fill(draft: Draft) -> None:
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[FakeCluster]:
-    nodes = [bind(NodeCallsService.call_node, _call_node)]
+    async def no_pages(request: object, caller: Caller) -> AsyncIterator[object]:
+        for each in ():
+            yield each
+
+    backups = (each for each in vars(BackupsService).values() if isinstance(each, Method))
+    nodes = [bind(NodeCallsService.call_node, _call_node), *(bind(each, no_pages) for each in backups)]
     with TemporaryDirectory(prefix=f"{prefix()}-kc-") as folder, FakeCluster(Path(folder), nodes) as made:
         made.change(_fill)
         yield made

@@ -52,7 +52,7 @@ def test_a_drain_succeeds_and_later_commands_fail_while_a_task_waits(fake_cluste
     soon = {DATA_WAIT_S: "0"}
     (file := fake_cluster.root / "app.yml").write_text(WITH_APP)
     deployed, _ = covey(fake_cluster, "stack", "deploy", "-c", str(file), "shop", code=1, **soon)
-    assert "shop_app: it waits for shop_db" in deployed
+    assert "shop_app: task shop_db.1" in deployed
     for text in (
         drained,
         deployed,
