@@ -273,6 +273,8 @@ def mend(operator: "Operator", draft: Draft) -> Typed | None:
     if (service := operator.choose(draft, has_failed)) is None:
         return None
     spec = stack.with_constraints(stack.good_image(operator.rng, inspect(draft, service).spec))
+    if spec.endpoint.ports != stable_revision(draft, service).spec.endpoint.ports:
+        spec = replace(spec, canary=None)  # canaries would get requests at the port that is corrected
     send_update(operator, draft, service, spec)
     return Typed("update", service.name, {service.name: spec})
 
