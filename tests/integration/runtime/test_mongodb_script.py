@@ -52,8 +52,8 @@ def test_the_password_is_in_no_argument_and_no_skipped_document_goes_unnoticed(b
     async def steps() -> None:
         await db.start_empty()
         await db.shell("echo 0 >/tmp/members")
-        standalone = await db.dump()
-        assert standalone == b"MongoDB dump, members: 0\n" + ARCHIVE
+        assert await db.dump() == b"MongoDB dump, members: 0 locked\n" + ARCHIVE
+        standalone = b"MongoDB dump, members: 0\n" + ARCHIVE  # as 0.8.0 made it, without a lock
         assert "--oplog" not in await db.shell("cat /tmp/options")
         assert await db.shell("cat /tmp/config") == "password: '{}'\n".format(PASSWORD.replace("'", "''"))
         await db.shell("echo 1 db:27100 >/tmp/members")
