@@ -27,6 +27,12 @@ def api(dev: DevCluster) -> Iterator[Path]:
 
 
 def test_a_container_is_committed_and_pushed(dev: DevCluster, api: Path) -> None:
+    def push() -> str:
+        """Two pushes may differ in their digests: skopeo reuses the compressed layers that its cache knows."""
+        (digest,) = (line.split()[-1] for line in shown(api, "push", name) if "digest: " in line)
+        assert get(api, f"/images/{name}/json")["RepoDigests"] == [f"{name}@{digest}"]
+        return digest
+
     name = f"{dev.web}-committed"
     shown(api, "run", "-d", "--name=box", f"{dev.web}:1")
     shown(api, "exec", "box", "sh", "-c", "echo kept >/new; rm /etc/group")
@@ -34,8 +40,7 @@ def test_a_container_is_committed_and_pushed(dev: DevCluster, api: Path) -> None
     assert get(api, "/containers/box/json")["State"]["Status"] == "running"
     assert shown(api, "run", "--name=second", name) == ["kept"]
     assert get(api, f"/images/{name}/json")["RepoDigests"] == []
-    (digest,) = (line.split()[-1] for line in shown(api, "push", name) if "digest: " in line)
-    assert get(api, f"/images/{name}/json")["RepoDigests"] == [f"{name}@{digest}"]
+    digest = push()
     assert "is using image" in docker(api, "rmi", name).stderr
 
     shown(api, "rm", "second")
@@ -43,8 +48,7 @@ def test_a_container_is_committed_and_pushed(dev: DevCluster, api: Path) -> None
     shown(api, "rm", "third")
     assert shown(api, "rmi", f"{name}@{digest}") == [f"Untagged: {name}@{digest}"]
     assert get(api, f"/images/{name}/json")["RepoDigests"] == []
-    shown(api, "push", name)
-    dev.covey("image", "rm", f"{name}@{digest}")
+    dev.covey("image", "rm", f"{name}@{push()}")
     image = get(api, f"/images/{name}/json")
     assert image["RepoDigests"] == []
     pruned = "".join(shown(api, "image", "prune", "-f"))
