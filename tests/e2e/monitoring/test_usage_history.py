@@ -75,7 +75,8 @@ def test_figures_match_the_kernel_across_a_deploy_a_killed_agent_and_a_power_cut
     def compare(when: str, tasks: int, requests: int) -> None:
         kernel.update(kernel_counters(dev, "load"))
         dev.until(f"all CPU time {when}", lambda: recorded(dev, "load")["cpu"] >= 0.995 * kernel["cpu"])
-        dev.until(f"all requests {when}", lambda: recorded(dev, "asked")["requests"] == requests)
+        dev.until(f"all requests {when}", lambda: recorded(dev, "asked")["requests"] >= requests)
+        assert recorded(dev, "asked")["requests"] == requests
         stored = recorded(dev, "load")
         print(f"{when}: kernel {dict(kernel)}, stored {dict(stored)}")
         assert stored["cpu"] == pytest.approx(kernel["cpu"], rel=0.01)
@@ -86,6 +87,11 @@ def test_figures_match_the_kernel_across_a_deploy_a_killed_agent_and_a_power_cut
     def deploy(number: int, requests: int) -> None:
         dev.covey("service", "update", "--env-add", f"RELEASE={number}", "load")
         send(dev, "w1", "asked.localhost", requests)
+
+    def counts_requests() -> bool:
+        """A new agent counts from its first reading of the proxy that it has taken over."""
+        send(dev, "w1", "probe.localhost", 1)
+        return recorded(dev, "probe")["requests"] > 0
 
     network, here = "--network=measured", "--constraint=node.hostname==w1"
     dev.covey("network", "create", "measured")
@@ -101,8 +107,9 @@ def test_figures_match_the_kernel_across_a_deploy_a_killed_agent_and_a_power_cut
     assert (peaks["memory_limit"], peaks["cpu_limit"]) == (64 * 2**20, 25)
     deploy(2, 50)
     compare("after a deploy", 2, 150)
+    dev.create("probe", "--route=http://probe.localhost", "--constraint=node.hostname==m1", f"{dev.web}:1")
     dev.kill("w1", "agent")
-    dev.until("the next agent", lambda: "w1" not in stats_warnings(dev))
+    dev.until("the next agent", lambda: "w1" not in stats_warnings(dev) and counts_requests())
     deploy(3, 25)
     compare("after a killed agent", 3, 175)
     assert recorded(dev, "load")["restarts"] == 0
