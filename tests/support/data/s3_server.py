@@ -15,7 +15,9 @@ from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.data.backups import PASSWORD
 from tests.support.docker_api.real_programs import search_path
 
-_KEY, _SECRET, _PORT = "the-access-key", "the-secret-key-of-the-storage", 8333
+_KEY, _SECRET = "the-access-key", "the-secret-key-of-the-storage"
+# SeaweedFS names sockets in /tmp after its ports, so two servers need different ports even in different namespaces.
+_PORT = 12_000 + os.getpid() % 2_000 * 4
 
 
 def find_weed() -> str:
@@ -52,6 +54,7 @@ class S3Server:
             "-volume.minFreeSpace=0",
             "-filer.localSocket=filer.sock",
         ]
+        options += [f"-{part}.port={_PORT + n}" for n, part in enumerate(("master", "volume", "filer"), 1)]
         options += ["-s3", f"-s3.port={_PORT}", f"-s3.config={folder}/s3.json", "-s3.localSocket=s3.sock"]
         argv, _ = cluster.inside(self._dev.paths, OUTSIDE, [find_weed(), "server", *options])
         with (folder / "log").open("ab") as log:
