@@ -12,9 +12,8 @@ from covey.client.views import Progress, ServiceDetail
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll, cancel_and_wait, within
 from covey.model.containers.limits_hit import completion_warnings, starvation_texts
-from covey.model.routing.closed_routes import closed_route_text
+from covey.model.routing.closed_routes import closed_while_serving_text
 from covey.model.services.failed_task import failed_task
-from covey.model.services.serving import is_healthy
 from covey.model.states import HealthState
 from covey.model.updates.history import AUTOMATIC
 from covey.model.updates.lingering import rollout_lingering_ns
@@ -137,8 +136,7 @@ async def until_service(
 
 def closed_route_of(moment: Progress) -> str:
     """Say which routed port is closed in a task that serves; empty if none is."""
-    serving = [task for task in moment.tasks if is_healthy(task) and not task.canary]
-    return closed_route_text(moment.detail.stable.spec, serving)
+    return closed_while_serving_text(moment.detail.stable.spec, moment.tasks)
 
 
 async def require_open_routes(cluster: ClusterClient, service_id: str) -> None:

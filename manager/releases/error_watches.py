@@ -5,8 +5,7 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from covey.model.objects import ErrorWatch, Release, Revision, Service, Task
-from covey.model.routing.closed_routes import closed_route_text
-from covey.model.services.serving import is_healthy
+from covey.model.routing.closed_routes import closed_while_serving_text
 from covey.model.stacks import stack_of
 from covey.model.states import ReleaseOutcome
 from covey.model.updates.error_limits import judged_revisions
@@ -164,8 +163,7 @@ def has_closed_route(view: View, service: Service) -> bool:
     tasks = (
         each for each in view.find(Task, BY_SERVICE, service.id) if each.revision_id == service.revision_id
     )
-    running = (each for each in tasks if is_healthy(each) and not each.canary)
-    return bool(closed_route_text(current_revision(view, service).spec, running))
+    return bool(closed_while_serving_text(current_revision(view, service).spec, tasks))
 
 
 def has_settled(view: View, service: Service) -> bool:

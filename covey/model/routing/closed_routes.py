@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable
 
 from covey.model.names import place_name
 from covey.model.objects import PortScan, Task
+from covey.model.services.serving import is_healthy
 from covey.model.specs import ServiceSpec
 from covey.model.states import HealthState
 
@@ -22,6 +23,11 @@ def closed_route_text(spec: ServiceSpec, tasks: Iterable[Task]) -> str:
             remedy = "correct the route's port, or let the server listen on it at 0.0.0.0"
             return f"routed port {min(closed)} is closed: {_listens_text(spec, task, scan)}; {remedy}"
     return ""
+
+
+def closed_while_serving_text(spec: ServiceSpec, tasks: Iterable[Task]) -> str:
+    """As `closed_route_text`, for those of the tasks that get the route's ordinary requests."""
+    return closed_route_text(spec, (each for each in tasks if is_healthy(each) and not each.canary))
 
 
 def closed_published_text(spec: ServiceSpec, task: Task, opened_before: Callable[[], frozenset[int]]) -> str:

@@ -12,13 +12,12 @@ from covey.model.placement.placement_rules import describe_rules, full_names
 from covey.model.placement.rebalancing import is_rebalanced, move_text, why_never_moved, why_task_stays
 from covey.model.quantity import duration_text
 from covey.model.released_texts import firewall_problems
-from covey.model.routing.closed_routes import closed_route_text
+from covey.model.routing.closed_routes import closed_while_serving_text
 from covey.model.routing.routes import route_settings, route_url, unserved_texts
 from covey.model.services.autoscaling import scales_itself, targets_of
 from covey.model.services.cron import local_text
 from covey.model.services.jobs import has_timed_out, time_limit_text
 from covey.model.services.schedules import explained_run_text, last_run, running_run, schedule_text
-from covey.model.services.serving import is_healthy
 from covey.model.specs import ServiceSpec
 from covey.model.states import NodeState, RunState, ServiceModeKind, TaskState, UpdateOrder
 from covey.model.updates.canaries import canaries_text
@@ -155,8 +154,8 @@ def route_notes(view: View, spec: ServiceSpec) -> list[str]:
 
 def closed_route_notes(view: View, service: Service) -> list[str]:
     """Say which routed port is closed in a task that serves, if any."""
-    serving = (t for t in view.find(Task, BY_SERVICE, service.id) if is_healthy(t) and not t.canary)
-    return [why] if (why := closed_route_text(stable_revision(view, service).spec, serving)) else []
+    tasks = view.find(Task, BY_SERVICE, service.id)
+    return [why] if (why := closed_while_serving_text(stable_revision(view, service).spec, tasks)) else []
 
 
 def schedule_notes(service: Service, spec: ServiceSpec) -> list[str]:
