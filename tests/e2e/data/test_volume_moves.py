@@ -195,8 +195,8 @@ def test_a_command_that_wakes_up_after_its_lease_replaces_nothing(dev: DevCluste
             assert_goes_on(dev, data, *MOVE)
         finally:
             command.send_signal(signal.SIGCONT)
-        assert "the tasks have left node w1 since" in command.communicate()[1]
-    assert (command.returncode, counting(dev), runs(dev, "w2")) == (1, ["w2"], ["w1", "w1", "w2"])
+        assert command.communicate()[1] == "", "another command has brought the volume where this one should"
+    assert (command.returncode, counting(dev), runs(dev, "w2")) == (0, ["w2"], ["w1", "w1", "w2"])
 
 
 @pytest.mark.campaign
