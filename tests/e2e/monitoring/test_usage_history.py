@@ -146,7 +146,9 @@ def test_a_spike_and_its_cause_are_three_clicks_from_the_overview(
     page.goto("")
     page.get_by_role("link", name="Usage").click()
     first = page.locator("#top-services tbody tr").first
-    expect(first).to_contain_text(f"report 180%{time.strftime('%m-%d %H:%M', time.gmtime(spike_s))}")
+    expect(first.get_by_role("link")).to_have_text("report")
+    peak = f"180%{time.strftime('%m-%d %H:%M', time.gmtime(spike_s))}"
+    expect(first.get_by_role("cell").nth(1)).to_have_text(peak)
     first.get_by_role("link").click()
     for text in ("CPU: mean", "peak 180% at", "memory limit of all tasks: 512MiB"):
         expect(page.locator("#plots")).to_contain_text(text)
