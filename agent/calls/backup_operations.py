@@ -34,7 +34,7 @@ from .dumps import load_dump, make_dump
 from .exec_operations import known_task_id
 from .node_parts import NodeParts
 from .received_call import Operation, Operations, ReceivedCall
-from .volume_users import volume_users
+from .volume_users import is_declared_database, volume_users
 
 _POLL_S = 0.05
 # The calls that users' commands make on volumes. They cancel a running `save_backup` of the same volume.
@@ -118,8 +118,13 @@ class BackupOperations:
         yield NodeCallResponse(saved_backup=found)
 
     async def _save_volume(self, request: SaveBackup) -> SavedBackup:
+        name, without = request.volume, list(request.without)
+
+        def is_database() -> bool:
+            return not without and is_declared_database(self._node.tasks, name)
+
         async with self._volumes.at_one_moment(
-            request.volume, list(request.without), is_database=request.is_database, next_ns=request.next_ns
+            name, without, is_database=is_database, next_ns=request.next_ns
         ) as files:
             saved = await save_files(
                 _restic(request), files.directory, request.at_ns, without=files.without, staged=files.staged
@@ -224,11 +229,17 @@ async def _files_of(request: LoadBackup) -> AsyncIterator[AsyncIterator[bytes] |
         # The volume is emptied for a dump that is loaded later. Check first that this node can read the dump.
         async with aclosing(_read(request, DUMP_FILE)) as dump:
             await anext(dump, b"")
-    elif await _restic(request).has_tree(request.snapshot_id):
+    elif await _is_tree(request):
         yield partial(restore_files, _restic(request), request.snapshot_id)
         return
     async with aclosing(_empty_archive() if request.only_empty else _read(request, VOLUME_FILE)) as archive:
         yield archive
+
+
+async def _is_tree(request: LoadBackup) -> bool:
+    if request.HasField("is_tree"):
+        return request.is_tree
+    return await _restic(request).has_tree(request.snapshot_id)  # for a leader of 0.8.0
 
 
 async def _empty_archive() -> AsyncGenerator[bytes, None]:

@@ -32,7 +32,7 @@ from .folder_copy import copy_folder
 from .node_parts import NodeParts
 from .received_call import Operation, Operations, ReceivedCall
 from .trash_operations import take_entries, trash_message
-from .volume_users import Users, kept_volumes, one_offs_among, volume_users
+from .volume_users import Users, is_declared_database, kept_volumes, one_offs_among, volume_users
 
 _REMOVAL_WAIT_S = 2.0  # for this node to hear that a one-off task was removed just before its volume
 _REMOVAL_POLL_S = 0.1
@@ -248,7 +248,8 @@ class VolumeOperations:
                 await self._volumes.require_marks(
                     {request.name: from_message(request.expected, VolumeMark)}, stamp=0
                 )
-            async with aclosing(self._volumes.back_up(request.name)) as pieces:
+            is_database = partial(is_declared_database, self._node.tasks, request.name)
+            async with aclosing(self._volumes.back_up(request.name, is_database=is_database)) as pieces:
                 async for piece in pieces:
                     yield NodeCallResponse(data=piece)
         except VolumeLost as error:  # the runtime does not know the node's name

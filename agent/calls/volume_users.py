@@ -4,16 +4,20 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from agent.runtime.runtime import ContainerState
 from agent.tasks.lifecycle import ContainerPhase, Goal
 from agent.tasks.node_tasks import NodeTasks
 from agent.tasks.one_offs import runs_by_owner
 from agent.tasks.task_record import TaskRecord
 from agent.volumes.node_volumes import volume_names
+from covey.derived.database_servers import UNNAMED, database_server
 from covey.errors import CoveyError
 from covey.model.names import task_name
 from covey.model.objects import Node
 from covey.model.reasons import TaskReason
+from covey.model.volumes import volume_name
 from covey.v1.volumes_pb2 import VolumeUser
 
 from .node_parts import NodeParts
@@ -55,6 +59,20 @@ async def volume_users(node: NodeParts) -> Users:
                     VolumeUser(task_id=ids[-1], task_name=_name(node.tasks, ids[-1]), ended=True)
                 )
     return found
+
+
+def is_declared_database(tasks: NodeTasks, name: str) -> bool:
+    """Tell whether a volume has the files of a live server that only `--volume-sharing exclusive` declares."""
+    node = next(iter(tasks.assignments.nodes.values()), Node())
+    for record in tasks.records.values():
+        if record.status.state.terminal or (revision := tasks.revision_of(record)) is None:
+            continue
+        spec, task = revision.spec, replace(record.task, status=record.status)
+        server = database_server(spec, [task])
+        mounts = server.mounts if server and server.title == UNNAMED else ()
+        if any(volume_name(each, spec, task, node) == name for each in mounts):
+            return True
+    return False
 
 
 def one_offs_among(tasks: NodeTasks, users: Sequence[VolumeUser]) -> Sequence[str]:

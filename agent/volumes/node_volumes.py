@@ -210,15 +210,21 @@ class NodeVolumes(Protocol):
         """Say what `remove` would do with the files of a volume."""
         ...
 
-    def back_up(self, name: str) -> AsyncGenerator[bytes, None]:
-        """Yield the volume's files as a tar archive. Raises `NotFound`."""
+    def back_up(self, name: str, *, is_database: Callable[[], bool] = bool) -> AsyncGenerator[bytes, None]:
+        """Yield a tar archive of what `at_one_moment` gives. Raises `FailedPrecondition` if that lacks a database."""
         ...
 
     def at_one_moment(
-        self, name: str, without: Collection[str] = (), *, is_database: bool = False, next_ns: int = 0
+        self,
+        name: str,
+        without: Collection[str] = (),
+        *,
+        is_database: Callable[[], bool] = bool,
+        next_ns: int = 0,
     ) -> AbstractAsyncContextManager[FilesToSave]:
         """Give the volume's files to a backup, each database as of one moment. `SaveBackup` describes the options.
 
+        If `is_database` says so, all of the volume is one database, whatever its files look like.
         Raises `NotFound`, and refuses a volume that is lost.
         """
         ...

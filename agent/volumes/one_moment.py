@@ -55,17 +55,23 @@ class OneMoment:
 
     @asynccontextmanager
     async def files(
-        self, name: str, volume: Path, without: Collection[str], *, is_database: bool, next_ns: int
+        self,
+        name: str,
+        volume: Path,
+        without: Collection[str],
+        *,
+        is_database: Callable[[], bool],
+        next_ns: int,
     ) -> AsyncIterator[FilesToSave]:
         """See `NodeVolumes.at_one_moment`. The volume's files are at `volume`."""
         stop, uses = threading.Event(), self._uses(name)
         is_held = await self._holders.is_held(name, volume)
         found = [FoundDatabase("the database", TOP, [TOP])]
-        if not is_database:
+        if not is_database():
             found = await _in_thread(partial(find_databases, volume, without, stop), stop)
         if not (found and is_held):
             yield FilesToSave(volume, without)
-            if found and self._uses(name) != uses:
+            if self._uses(name) != uses and (found or is_database()):
                 raise Unavailable(f"a task has begun to use the database in volume {name}; try again")
             return
         folder = self._directory / f".new-{uuid4().hex}"

@@ -8,8 +8,8 @@ Only `NAME/data` becomes a subvolume, so that snapshots have neither the record 
 import asyncio
 import logging
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Collection, Mapping
-from contextlib import asynccontextmanager, nullcontext, suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping
+from contextlib import aclosing, asynccontextmanager, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from uuid import uuid4
@@ -31,7 +31,7 @@ from .io.snapshot_folders import SnapshotNote
 from .io.trash import Trash
 from .io.volume_files import needs_copy
 from .io.volume_mounts import VolumeMounts
-from .io.volume_program import work_on_files
+from .io.volume_program import pack, work_on_files
 from .node_volumes import FilesToSave, VolumeRecord, VolumeUser, is_named, volume_names
 from .one_moment import OneMoment
 from .volume_errors import VolumeLost
@@ -67,7 +67,12 @@ class SnapshotVolumes(CheckedVolumes):
 
     @asynccontextmanager
     async def at_one_moment(
-        self, name: str, without: Collection[str] = (), *, is_database: bool = False, next_ns: int = 0
+        self,
+        name: str,
+        without: Collection[str] = (),
+        *,
+        is_database: Callable[[], bool] = bool,
+        next_ns: int = 0,
     ) -> AsyncIterator[FilesToSave]:
         """See `NodeVolumes.at_one_moment`."""
         async with (
@@ -75,6 +80,17 @@ class SnapshotVolumes(CheckedVolumes):
             self._one_moment.files(name, volume, without, is_database=is_database, next_ns=next_ns) as files,
         ):
             yield files
+
+    async def back_up(
+        self, name: str, *, is_database: Callable[[], bool] = bool
+    ) -> AsyncGenerator[bytes, None]:
+        """See `NodeVolumes.back_up`."""
+        async with self.at_one_moment(name, is_database=is_database) as files:
+            if files.unsaved:
+                raise FailedPrecondition(f"volume {name} cannot be archived: {files.unsaved}")
+            async with aclosing(pack(files.directory, files.without, files.staged)) as pieces:
+                async for piece in pieces:
+                    yield piece
 
     # --- becoming a subvolume ---
 

@@ -42,7 +42,7 @@ from covey.trash.folders import names_in
 from .io.trash import Trash
 from .io.volume_files import STAGE
 from .io.volume_mounts import VolumeMounts
-from .io.volume_program import VolumeFilesError, digest, measure, pack
+from .io.volume_program import VolumeFilesError, digest, measure
 from .io.volume_trash import RemovalTerms, plan_exchange, removal_note, replaced_note, take_away
 from .node_trash import Disposal
 from .node_volumes import (
@@ -258,12 +258,6 @@ class StoredVolumes:
 
         with disk_errors(name, "read"):
             return await asyncio.to_thread(preview)
-
-    async def back_up(self, name: str) -> AsyncGenerator[bytes, None]:
-        """See `NodeVolumes.back_up`."""
-        async with self.reading(name) as directory, aclosing(pack(directory)) as pieces:
-            async for piece in pieces:
-                yield piece
 
     async def digest(self, name: str) -> AsyncGenerator[tuple[int, str], None]:
         """See `NodeVolumes.digest`."""

@@ -4,7 +4,7 @@ import errno
 import os
 import stat
 import sys
-from collections.abc import Collection, Generator, Iterable, Iterator
+from collections.abc import Collection, Generator, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from covey import limits
@@ -53,7 +53,8 @@ class Packing:
 
     With `exact`, all extended attributes and holes are kept. Entries are sorted and say nothing of the moment, so the
     same files with the same holes give the same bytes; `digest` compares them whatever their holes. If a file cannot be
-    packed as it is, the archive stops there, without its end marker.
+    packed as it is, the archive stops there, without its end marker. The absolute paths in `copies` are then packed in
+    place of the paths that are their keys, even of those that are gone.
     """
 
     place: FilePlace
@@ -62,6 +63,7 @@ class Packing:
     one_mount: bool = False
     exact: bool = False
     without: Collection[str] = ()
+    copies: Mapping[str, str] = field(default_factory=dict)
     id_shift: int = 0  # of the owners, in a user namespace
     _links: dict[tuple[int, int], bytes] = field(default_factory=dict)
     _shrunk: bytes = b""
@@ -81,9 +83,10 @@ class Packing:
                     _close(stack.pop())
                     continue
                 path = stack[-1].path + os.fsencode(name)
-                if self.without and os.fsdecode(path.removeprefix(stack[0].path)) in self.without:
+                below = os.fsdecode(path.removeprefix(stack[0].path))
+                if below in self.without:
                     continue
-                place = self._open(name, stack[-1].fd, path)
+                place = self._open(self.copies.get(below, name), stack[-1].fd, path)
                 if place is not None:
                     try:
                         yield from self._item(place, path, stack)
@@ -174,7 +177,9 @@ class Packing:
     def _names(self, folder: int, path: bytes) -> Generator[str, None, None]:
         with naming("read", path):
             if self.exact:
-                yield from sorted(os.listdir(folder), key=os.fsencode)
+                here = os.fsdecode(path.removeprefix(self.name)).strip("/")
+                copied = (name for above, name in map(os.path.split, self.copies) if above == here)
+                yield from sorted({*os.listdir(folder), *copied}, key=os.fsencode)
                 return
             with os.scandir(folder) as entries:
                 yield from (each.name for each in entries)

@@ -360,7 +360,7 @@ class Repository(_message.Message):
     def __init__(self, address: _Optional[str] = ..., password: _Optional[str] = ..., env: _Optional[_Mapping[str, str]] = ..., ca_pem: _Optional[str] = ..., ssh_key: _Optional[str] = ..., known_hosts: _Optional[str] = ...) -> None: ...
 
 class SaveBackup(_message.Message):
-    __slots__ = ("repository", "volume", "command", "at_ns", "database", "without", "expected", "stamp", "is_chosen", "is_database", "next_ns")
+    __slots__ = ("repository", "volume", "command", "at_ns", "database", "without", "expected", "stamp", "is_chosen", "next_ns")
     class ExpectedEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -377,7 +377,6 @@ class SaveBackup(_message.Message):
     EXPECTED_FIELD_NUMBER: _ClassVar[int]
     STAMP_FIELD_NUMBER: _ClassVar[int]
     IS_CHOSEN_FIELD_NUMBER: _ClassVar[int]
-    IS_DATABASE_FIELD_NUMBER: _ClassVar[int]
     NEXT_NS_FIELD_NUMBER: _ClassVar[int]
     repository: Repository
     volume: str
@@ -388,9 +387,8 @@ class SaveBackup(_message.Message):
     expected: _containers.MessageMap[str, _objects_pb2.VolumeMark]
     stamp: int
     is_chosen: bool
-    is_database: bool
     next_ns: int
-    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., volume: _Optional[str] = ..., command: _Optional[str] = ..., at_ns: _Optional[int] = ..., database: _Optional[str] = ..., without: _Optional[_Iterable[str]] = ..., expected: _Optional[_Mapping[str, _objects_pb2.VolumeMark]] = ..., stamp: _Optional[int] = ..., is_chosen: _Optional[bool] = ..., is_database: _Optional[bool] = ..., next_ns: _Optional[int] = ...) -> None: ...
+    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., volume: _Optional[str] = ..., command: _Optional[str] = ..., at_ns: _Optional[int] = ..., database: _Optional[str] = ..., without: _Optional[_Iterable[str]] = ..., expected: _Optional[_Mapping[str, _objects_pb2.VolumeMark]] = ..., stamp: _Optional[int] = ..., is_chosen: _Optional[bool] = ..., next_ns: _Optional[int] = ...) -> None: ...
 
 class SavedBackup(_message.Message):
     __slots__ = ("snapshot_id", "size_bytes", "warnings", "ephemeral_paths", "covered_paths", "marks", "consistent", "unsaved")
@@ -413,7 +411,7 @@ class SavedBackup(_message.Message):
     def __init__(self, snapshot_id: _Optional[str] = ..., size_bytes: _Optional[int] = ..., warnings: _Optional[_Iterable[str]] = ..., ephemeral_paths: _Optional[_Iterable[str]] = ..., covered_paths: _Optional[_Iterable[str]] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ..., consistent: _Optional[bool] = ..., unsaved: _Optional[str] = ...) -> None: ...
 
 class LoadBackup(_message.Message):
-    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep", "restored_paths", "keep_passwords", "detailed", "dump_file", "bytes", "mark")
+    __slots__ = ("repository", "snapshot_id", "volume", "overwrite", "command", "only_empty", "database", "no_keep", "restored_paths", "keep_passwords", "detailed", "dump_file", "bytes", "mark", "is_tree")
     REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_FIELD_NUMBER: _ClassVar[int]
@@ -428,6 +426,7 @@ class LoadBackup(_message.Message):
     DUMP_FILE_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
     MARK_FIELD_NUMBER: _ClassVar[int]
+    IS_TREE_FIELD_NUMBER: _ClassVar[int]
     repository: Repository
     snapshot_id: str
     volume: str
@@ -442,7 +441,8 @@ class LoadBackup(_message.Message):
     dump_file: DumpFile
     bytes: int
     mark: _objects_pb2.VolumeMark
-    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ..., only_empty: _Optional[bool] = ..., database: _Optional[str] = ..., no_keep: _Optional[bool] = ..., restored_paths: _Optional[_Iterable[str]] = ..., keep_passwords: _Optional[bool] = ..., detailed: _Optional[bool] = ..., dump_file: _Optional[_Union[DumpFile, _Mapping]] = ..., bytes: _Optional[int] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
+    is_tree: bool
+    def __init__(self, repository: _Optional[_Union[Repository, _Mapping]] = ..., snapshot_id: _Optional[str] = ..., volume: _Optional[str] = ..., overwrite: _Optional[bool] = ..., command: _Optional[str] = ..., only_empty: _Optional[bool] = ..., database: _Optional[str] = ..., no_keep: _Optional[bool] = ..., restored_paths: _Optional[_Iterable[str]] = ..., keep_passwords: _Optional[bool] = ..., detailed: _Optional[bool] = ..., dump_file: _Optional[_Union[DumpFile, _Mapping]] = ..., bytes: _Optional[int] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ..., is_tree: _Optional[bool] = ...) -> None: ...
 
 class DumpFile(_message.Message):
     __slots__ = ("repository", "snapshot_id", "database")

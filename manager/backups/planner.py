@@ -49,7 +49,7 @@ from .dump_or_files import is_pending, skipped, stands_for_files
 from .known_series import end_series, forget_oldest_series
 from .recovery_basis import basis_of, follows_changes
 from .schedules import ScheduledItem, own_items, service_items
-from .sources import BackupItem, dump_series, is_doubtful, whole
+from .sources import BackupItem, DumpRole, dump_series, is_doubtful, whole
 from .stamps import find_gone_back, next_marks, with_first_stamps, with_stamps
 
 _CHECK_RETRY_MS = 3_600_000
@@ -166,7 +166,7 @@ class BackupPlanner:
             item = items[series.id]
             if now_ms - self._new_since_ms.get(series.id, now_ms - _UNCONFIRMED_MS) < _UNCONFIRMED_MS:
                 continue
-            if item.is_optional and item.source.volume:
+            if item.dump_role is DumpRole.OPTIONAL and item.source.volume:
                 if (left := _after_dump(draft, series, item)) is None:
                     continue
                 item = left
@@ -278,7 +278,7 @@ def _update_series(
         before = draft.get(BackupSeries, name)
         series = replace(before or _new_series(draft, name, item.source), node_id=item.node_id)
         volumes = () if item.source.volume else tuple(each.name for each in item.volumes)
-        if series.has_ended and item.is_optional and not item.source.volume:
+        if series.has_ended and item.dump_role is DumpRole.OPTIONAL and not item.source.volume:
             series = replace(series, skipped="its last dump is from before the series was interrupted")
         series = replace(series, volumes=volumes, has_ended=False, is_removed=False)
         # Release 0.4.0 could store fewer attempts than have finished.
@@ -434,7 +434,7 @@ def _with_warnings(view: View, series: BackupSeries, item: BackupItem, made: Bac
     warnings, unsaved, why = made.warnings, "", ""
     if made.lacks_database and is_migrated(view):
         unsaved, warnings = warnings[0], warnings[1:]
-    elif warnings and item.is_optional and not item.source.volume:
+    elif warnings and item.dump_role is DumpRole.OPTIONAL and not item.source.volume:
         why, warnings = f"the dump is incomplete: {warnings[0]}", ()
     series = replace(series, skipped=why, unsaved=finding(unsaved, series.unsaved))
     return replace(series, warnings=finding("\n".join(warnings), series.warnings))
@@ -452,7 +452,7 @@ def record_end(
         ended = replace(series, finished=attempt.series.attempts, ends_by_ns=0, error=error)
         failures, address = series.failures + (1 if failed else 0), "" if is_unready else series.address
         ended = replace(ended, failures=failures, address=address)
-        is_replaced = failed and attempt.item.is_optional and not series.source.volume
+        is_replaced = failed and attempt.item.dump_role is DumpRole.OPTIONAL and not series.source.volume
         draft.put(skipped(ended, error) if is_replaced else ended)
 
 

@@ -1,6 +1,7 @@
 """Finds what is to be saved: the volumes of slots, the dumps of tasks, and the cluster's state and images."""
 
 from collections.abc import Iterator, Sequence
+from enum import Enum, auto
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
@@ -14,7 +15,7 @@ from covey.backups.dumped_files import (
 )
 from covey.derived.bindings import BoundVolume, bound_mounts
 from covey.derived.bindings import slots_of as slots_bound_to
-from covey.derived.database_servers import UNNAMED, database_server, writable_mounts
+from covey.derived.database_servers import database_server, writable_mounts
 from covey.model.backups import IMAGES, STATE, Backup, has_dump, series_name
 from covey.model.binding_owners import owning_service, owning_slot
 from covey.model.names import listed, place_name
@@ -58,6 +59,17 @@ class SlotVolumes(NamedTuple):
         return [each.volume for each in self.bound]
 
 
+class DumpRole(Enum):
+    """What a slot's dump means for the files that it covers."""
+
+    REQUIRED = auto()
+    """They are never saved."""
+    OPTIONAL = auto()
+    """They are saved if the dump is not made (`dump_or_files`)."""
+    ADDITIONAL = auto()
+    """They are always saved, as nobody has said which they are."""
+
+
 class BackupItem(NamedTuple):
     """What one series saves: a volume, the dump of a slot's task, or the cluster's state or images.
 
@@ -66,7 +78,6 @@ class BackupItem(NamedTuple):
 
     For a volume: it is mounted at `path`, and saved `without` the files that the slot's dump stands for. `dump` is the
     source of that dump, if there is one. For a dump: `beside` has the sources of the volumes that are saved with it.
-    `is_optional`: the volumes are saved whole if the dump is not made (`dump_or_files`).
     """
 
     source: BackupSource
@@ -80,7 +91,7 @@ class BackupItem(NamedTuple):
     dump: BackupSource | None = None
     generation: str = ""
     """Changes whenever a restore has replaced the data. The last backup before that is protected."""
-    is_optional: bool = False
+    dump_role: DumpRole = DumpRole.REQUIRED
 
 
 def best_tasks(view: View, service: Service, spec: ServiceSpec) -> dict[str, Task]:
@@ -138,11 +149,19 @@ def has_data(volume: Volume) -> bool:
 def items_of(view: View, service: Service, spec: ServiceSpec) -> Iterator[BackupItem]:
     """Yield the items of a service, one for each series. An unloaded slot has none."""
     chosen = with_chosen_dump(spec, view.find(Task, BY_SERVICE, service.id))
-    has_choice = bool(chosen.backup_database) and (service.stopped or not spec.backup_database)
     for slot in slots_of(view, service, spec):
-        if slot.place not in service.unloaded:
-            can_choose = has_choice and _is_upgraded(view, slot)
-            yield from _items_of_slot(view, service, chosen if can_choose else spec, slot, can_choose)
+        if slot.place in service.unloaded:
+            continue
+        if (
+            chosen.backup_database
+            and (service.stopped or not spec.backup_database)
+            and _is_upgraded(view, slot)
+        ):
+            has_files = any(dumped_files(chosen, each.mount.source) for each in slot.bound)
+            used, role = chosen, DumpRole.OPTIONAL if has_files else DumpRole.REQUIRED
+        else:
+            used, role = spec, DumpRole.ADDITIONAL if lacks_dump_covers(spec) else DumpRole.REQUIRED
+        yield from _items_of_slot(view, service, used, slot, role)
 
 
 def _is_upgraded(view: View, slot: SlotVolumes) -> bool:
@@ -152,14 +171,14 @@ def _is_upgraded(view: View, slot: SlotVolumes) -> bool:
 
 
 def _items_of_slot(
-    view: View, service: Service, spec: ServiceSpec, slot: SlotVolumes, has_choice: bool
+    view: View, service: Service, spec: ServiceSpec, slot: SlotVolumes, role: DumpRole
 ) -> list[BackupItem]:
     """List the items of a slot: each volume that the dump may not stand for entirely, and then the dump."""
-    items, dumped, is_twice = list[BackupItem](), list[Volume](), lacks_dump_covers(spec)
+    items, dumped = list[BackupItem](), list[Volume]()
     for mount, _, volume in slot.bound:
         if without := dumped_files(spec, mount.source):
             dumped.append(volume)
-        if has_choice or is_twice or ALL_FILES not in without:
+        if role is not DumpRole.REQUIRED or ALL_FILES not in without:
             source = BackupSource(service.name, slot.place, volume.name, volume.id)
             item = BackupItem(source, spec, volume.home, slot, (volume,), mount.target, without)
             items.append(item._replace(generation=_generations([volume])))
@@ -170,13 +189,14 @@ def _items_of_slot(
         generation = str(service.dumps_loaded or "")
     else:
         return items
-    source, is_optional = BackupSource(service.name, slot.place, "", lineage), has_choice and bool(dumped)
+    source = BackupSource(service.name, slot.place, "", lineage)
     beside = [each.source for each in items if ALL_FILES not in each.without]
     return [
-        *(whole(each) if is_twice else each._replace(dump=source, is_optional=is_optional) for each in items),
-        BackupItem(
-            source, spec, node_id, slot, dumped, beside=beside, generation=generation, is_optional=is_optional
+        *(
+            whole(e) if role is DumpRole.ADDITIONAL else e._replace(dump=source, dump_role=role)
+            for e in items
         ),
+        BackupItem(source, spec, node_id, slot, dumped, beside=beside, generation=generation, dump_role=role),
     ]
 
 
@@ -239,16 +259,6 @@ def was_replaced(view: View, item: BackupItem) -> bool:
     """Tell whether an item's volumes were restored or lost since it was read. Agents of 0.8.0 save them all the same."""
     pairs = ((each, view.get(Volume, each.id)) for each in item.volumes)
     return any(now is None or now.fault or now.generation != was.generation for was, now in pairs)
-
-
-def is_declared_database(view: View, item: BackupItem) -> bool:
-    """Tell whether a volume has the files of a server that only `--volume-sharing exclusive` declares."""
-    slots = (slot for each in item.volumes for slot in slots_bound_to(Indexed(view), each))
-    for service, slot in slots:
-        server = database_server(stable_revision(view, service).spec, view.find(Task, BY_SERVICE, service.id))
-        if server and server.title == UNNAMED and item.source.volume in database_volumes(view, service, slot):
-            return not item.without
-    return False
 
 
 def is_doubtful(view: View, item: BackupItem, made: Backup) -> bool:

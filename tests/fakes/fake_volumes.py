@@ -178,14 +178,21 @@ class FakeVolumes:
             raise NotFound(f"there is no volume {name} on this node")
         self.changed.set()
 
-    async def back_up(self, name: str) -> AsyncGenerator[bytes, None]:
+    async def back_up(
+        self, name: str, *, is_database: Callable[[], bool] = bool
+    ) -> AsyncGenerator[bytes, None]:
         """Yield the archive."""
         if name not in self.stored:
             raise NotFound(f"there is no volume {name} on this node")
         yield self.stored[name].archive
 
     def at_one_moment(
-        self, name: str, without: Collection[str] = (), *, is_database: bool = False, next_ns: int = 0
+        self,
+        name: str,
+        without: Collection[str] = (),
+        *,
+        is_database: Callable[[], bool] = bool,
+        next_ns: int = 0,
     ) -> AbstractAsyncContextManager[FilesToSave]:
         """Refuse: these volumes have no directory."""
         raise NotFound(f"volume {name} has no directory on this node")

@@ -4,11 +4,12 @@ A file server that does not answer blocks system calls for ever. A thread could 
 imports only the standard library and `covey.archives`, and so starts fast. If something fails, it exits with 1 and
 says why on stderr. What it says there before it exits with 0 is a warning.
 
-* `pack DIRECTORY` writes a tar archive to stdout. The same files give the same bytes, if they have the same holes.
+* `pack DIRECTORY [PATH COPY]...` writes a tar archive to stdout. Each copy counts instead of its path, which an empty
+  one leaves out. The same files give the same bytes, if they have the same holes.
 * `digest DIRECTORY` writes lines to stdout: how many bytes it has read and, in the last one, their `ArchiveDigest`.
 * `unpack STAGE` reads one from stdin into `STAGE/new`, and ends once all of it is on the disk.
 * `survey DIRECTORY [PATH COPY]...` writes lines to stdout: the links whose targets are not UTF-8, and last the size of
-  an archive. Each copy counts instead of its path, which an empty one leaves out. Empty lines show progress.
+  an archive. Empty lines show progress.
 * `begin STAGE` makes `STAGE/new` for restic, and `punch STAGE` ends its work: it makes holes and writes all to the disk.
   Its lines are the links whose targets restic may have spoiled.
 * `exchange DIRECTORY STAGE` replaces the directory's files by those in `STAGE/new`. If it fails, the directory has the
@@ -28,7 +29,7 @@ import shutil
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import BinaryIO, TextIO
@@ -62,10 +63,13 @@ _REMEDIES = {
 }
 
 
-def pack(directory: str, out: BinaryIO) -> None:
+def pack(directory: str, out: BinaryIO, copies: Mapping[str, str] | None = None) -> None:
     """Write the files below `directory` to an archive. If that fails, the archive has no end, so no restore takes it."""
+    copies = copies or {}
+    without = {STAGE, *(path for path, copy in copies.items() if not copy)}
     with _opened(directory) as place:
-        written = sum(map(out.write, Packing(place, b".", exact=True, without=(STAGE,)).pieces()))
+        packing = Packing(place, b".", exact=True, without=without, copies=copies)
+        written = sum(map(out.write, packing.pieces()))
     out.write(bytes(-written % _RECORD_BYTES))
     out.flush()
 
@@ -318,13 +322,13 @@ def main(work: str, *paths: str) -> int:
     try:
         match work:
             case "pack":
-                pack(paths[0], sys.stdout.buffer)
+                pack(paths[0], sys.stdout.buffer, _copies(paths[1:]))
             case "digest":
                 digest(paths[0], sys.stdout)
             case "unpack":
                 sys.stderr.write(unpack(paths[0], sys.stdin.buffer))
             case "survey":
-                survey(paths[0], dict(zip(paths[1::2], paths[2::2], strict=True)), sys.stdout)
+                survey(paths[0], _copies(paths[1:]), sys.stdout)
             case "begin":
                 begin(*paths)
             case "punch":
@@ -346,6 +350,10 @@ def main(work: str, *paths: str) -> int:
         sys.stderr.write(_reason(error))
         return 1
     return 0
+
+
+def _copies(pairs: Sequence[str]) -> dict[str, str]:
+    return dict(zip(pairs[::2], pairs[1::2], strict=True))
 
 
 def _reason(error: Exception) -> str:

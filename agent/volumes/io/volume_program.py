@@ -34,9 +34,11 @@ async def work_on_files(work: str, *paths: Path) -> None:
         raise VolumeFilesError(done.stderr_tail or f"exit code {done.code}")
 
 
-async def pack(directory: Path) -> AsyncGenerator[bytes, None]:
-    """Yield a tar archive of the files below a directory. Raises `VolumeFilesError`."""
-    program = _Program("pack", directory, has_output=True)
+async def pack(
+    directory: Path, without: Collection[str] = (), copies: Mapping[str, Path] | None = None
+) -> AsyncGenerator[bytes, None]:
+    """Yield a tar archive of a directory, with `copies` in place of some paths. Raises `VolumeFilesError`."""
+    program = _Program("pack", directory, *_pairs(without, copies or {}), has_output=True)
     try:
         while piece := await program.read():
             yield piece
@@ -75,9 +77,12 @@ async def survey(
     directory: Path, without: Collection[str], copies: Mapping[str, str]
 ) -> tuple[int, list[str]]:
     """Return the size of an archive of a directory, and its links whose targets are not UTF-8. See `save_files`."""
-    pairs = {**copies, **dict.fromkeys(without, "")}.items()
-    *links, size = await _lines("survey", directory, *(each for pair in pairs for each in pair))
+    *links, size = await _lines("survey", directory, *_pairs(without, copies))
     return int(size), links
+
+
+def _pairs(without: Collection[str], copies: Mapping[str, Path | str]) -> list[Path | str]:
+    return [each for pair in {**copies, **dict.fromkeys(without, "")}.items() for each in pair]
 
 
 async def punch_holes(stage: Path) -> list[str]:

@@ -59,8 +59,9 @@ without_keeping = click.option(
 def backup(host: Host, name: str, output: Path | None, node: str) -> None:
     """Write the files of a volume to a tar archive.
 
-    An existing file is replaced, but only once the archive is complete. Tasks can use the volume meanwhile; for a
-    consistent archive, stop them, or use the application's own backup tool.
+    An existing file is replaced, but only once the archive is complete. Tasks can use the volume meanwhile. A
+    database that Covey recognizes is saved as of one moment, which freezes them briefly. Other files are read one after
+    the other.
     """
     if output is None and sys.stdout.isatty():
         raise click.UsageError("standard output is a terminal; use -o FILE, or a pipe")

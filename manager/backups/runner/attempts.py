@@ -52,9 +52,9 @@ from manager.backups.planner import (
     stamp_attempt,
 )
 from manager.backups.sources import (
+    DumpRole,
     dump_series,
     ephemeral_data_warnings,
-    is_declared_database,
     lacks_its_dump,
     was_replaced,
     without_covered,
@@ -286,14 +286,13 @@ class Attempts:
             request.save_backup.MergeFrom(pb.SaveBackup(expected=expected, stamp=attempt.marks[0].stamp))
         if item.source.volume:
             request.save_backup.MergeFrom(pb.SaveBackup(volume=item.source.volume, without=item.without))
-            request.save_backup.is_database = is_declared_database(self._store, item)
             request.save_backup.next_ns = 0 if attempt.by_hand else attempt.series.schedule.next_ns
         else:
             assert item.slot.task is not None, "there is no obstacle"
             request.task_id = item.slot.task.id
             request.save_backup.command = item.spec.backup_command
             request.save_backup.database = item.spec.backup_database
-            request.save_backup.is_chosen = item.is_optional
+            request.save_backup.is_chosen = item.dump_role is DumpRole.OPTIONAL
         try:
             saved = (await last_response(self._call_node, request)).saved_backup
         except CoveyError as error:

@@ -2,8 +2,10 @@
 
 import asyncio
 import gc
+import io
 import mmap
 import os
+import tarfile
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,7 +16,7 @@ from agent.volumes.io import database_copy
 from agent.volumes.io.database_copy import DatabaseCopy
 from agent.volumes.node_volumes import FilesToSave
 from covey import limits
-from covey.errors import Unavailable
+from covey.errors import FailedPrecondition, Unavailable
 from covey.io.waiting import cancel_and_wait
 from tests.support.agents.container_bed import ContainerBed
 from tests.support.data.standby_bed import data_of, files_in, start, task, volumes_of, with_agents, write
@@ -66,6 +68,31 @@ async def test_a_running_database_is_copied_as_of_one_moment(bed: ContainerBed) 
 @with_agents
 async def test_so_it_is_on_btrfs(a: ContainerBed, has_standby: bool) -> None:
     await check_copies(a, has_standby=has_standby)
+
+
+async def archived(bed: ContainerBed, *, is_database: bool = False) -> dict[str, bytes]:
+    pieces = [each async for each in bed.runtime.volumes.back_up("db", is_database=lambda: is_database)]
+    with tarfile.open(fileobj=io.BytesIO(b"".join(pieces))) as archive:
+        return {each.name: file.read() for each in archive if (file := archive.extractfile(each))}
+
+
+@pytest.mark.parametrize("is_declared", [False, True])
+@with_agents
+async def test_an_archive_has_a_database_of_one_moment_or_is_refused(
+    bed: ContainerBed, monkeypatch: pytest.MonkeyPatch, is_declared: bool
+) -> None:
+    id = await writing(bed)
+    if is_declared:
+        (data_of(bed) / "in/pg/PG_VERSION").unlink()
+    for _ in range(3):
+        files = await archived(bed, is_database=is_declared)
+        assert int(files["./in/pg/a"]) - int(files["./in/pg/z"]) in (0, 1)
+        assert (files["./photo"], len(files)) == (b"photo\n", 304 - is_declared)
+    monkeypatch.setattr(limits, "backup_freeze_s", 0.001)
+    with pytest.raises(FailedPrecondition, match=r"cannot be archived: .* while it is stopped"):
+        await archived(bed, is_database=is_declared)
+    assert list(volumes_of(bed).glob(".new-*")) == []
+    await bed.runtime.remove(id)
 
 
 @with_agents

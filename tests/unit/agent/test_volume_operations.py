@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from agent.calls.node_parts import NodeParts
 from agent.calls.received_call import ReceivedCall
 from agent.calls.volume_operations import VolumeOperations
+from agent.calls.volume_users import is_declared_database
 from agent.runtime.runtime import Container
 from agent.tasks.events import AssignmentsReceived
 from agent.volumes.node_trash import TrashPolicy
@@ -31,7 +32,7 @@ from covey.errors import (
 from covey.model.objects import Node
 from covey.model.one_offs import as_one_off
 from covey.model.released_texts import OLD_COPY
-from covey.model.specs import Mount
+from covey.model.specs import Mount, Placement
 from covey.model.states import MountKind
 from covey.v1.backups_pb2 import LoadBackup, Repository
 from covey.v1.node_calls_pb2 import EndOfInput, NodeCallRequest, NodeCallResponse
@@ -125,6 +126,14 @@ def test_a_task_that_will_get_the_volume_keeps_it() -> None:
         node.remove("data-1", force=True)
     assert node.remove(named=True) == []
     assert node.names() == ["data-1"]
+
+
+@pytest.mark.parametrize(("sharing", "declared"), [("", []), ("exclusive", ["data-1"])])
+def test_a_server_that_only_the_user_knows_is_one_database(sharing: str, declared: list[str]) -> None:
+    host, own = TaskHost(), revision(mounts=(DATA,))
+    spec = replace(own.spec, task=replace(own.spec.task, placement=Placement(volume_sharing=sharing)))
+    host.step(AssignmentsReceived(full(task("t1"), revisions=(replace(own, spec=spec),))))
+    assert [each for each in ("data-1", "data-2") if is_declared_database(host.tasks, each)] == declared
 
 
 def test_a_container_keeps_its_volume_when_its_service_is_gone() -> None:

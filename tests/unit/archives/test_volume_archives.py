@@ -395,3 +395,22 @@ def test_a_backup_whose_file_shrinks_fails_and_is_not_restored(
 def test_the_program_needs_no_packages(small: Path) -> None:
     argv = [sys.executable, "-I", "-S", volume_files.__file__, "pack", str(small)]
     assert subprocess.check_output(argv, cwd="/") == backed_up(small)
+
+
+def test_copies_are_packed_in_place_of_their_paths_even_of_those_that_are_gone(tmp_path: Path) -> None:
+    for path in ("live/in/app.db", "live/in/app.db-wal", "live/photo", "copy/app.db", "copy/journal"):
+        (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / path).write_text(path)
+    copies = {
+        "in/app.db": f"{tmp_path}/copy/app.db",
+        "in/app.db-journal": f"{tmp_path}/copy/journal",
+        "in/app.db-wal": "",
+    }
+    volume_files.pack(f"{tmp_path}/live", out := io.BytesIO(), copies)
+    with tarfile.open(fileobj=io.BytesIO(out.getvalue())) as archive:
+        files = [(each.name, file.read()) for each in archive if (file := archive.extractfile(each))]
+    assert files == [
+        ("./in/app.db", b"copy/app.db"),
+        ("./in/app.db-journal", b"copy/journal"),
+        ("./photo", b"live/photo"),
+    ]

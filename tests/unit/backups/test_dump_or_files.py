@@ -17,7 +17,6 @@ from covey.parse.backup import backup_policy
 from covey.validation.backups import check_backup_change
 from manager.backups.planner import record_end, record_success, request_backups
 from manager.backups.restore_warnings import passed_over_warnings, torn_database_risks
-from manager.backups.sources import is_declared_database
 from tests.support.planners.backup_clusters import POSTGRES, BackupCluster
 from tests.support.planners.data_cluster import mount
 from tests.support.planners.problems import problems_of
@@ -95,20 +94,6 @@ def test_a_stopped_server_is_saved_as_files(named: str) -> None:
 def test_other_databases_are_saved_as_files(title: str, target: str, runs_server: bool) -> None:
     cluster = ServerCluster(replace(POSTGRES, target=target), title=title, runs_server=runs_server)
     assert cluster.round() == [("rows",)]
-
-
-def test_a_server_that_only_the_user_knows_is_copied_whole() -> None:
-    cluster = ServerCluster(mount("data"), title="", runs_server=False)
-    (attempt,) = cluster.begun(60)
-    assert not is_declared_database(cluster.tables, attempt.item)
-    cluster.update(
-        cluster.id,
-        lambda e: replace(
-            e, task=replace(e.task, placement=replace(e.task.placement, volume_sharing="exclusive"))
-        ),
-    )
-    cluster.run(8)
-    assert is_declared_database(cluster.tables, attempt.item)
 
 
 def test_the_dumps_of_a_folder_are_one_series_and_must_succeed() -> None:
