@@ -719,6 +719,8 @@ class Service(Part, frozen=True):
     """Until this time, the load of a dump counts as under way. The leader renews it."""
     restart_owed_ns: Annotated[int, Option(since=8)] = 0
     """A restart for a dependency's older data waits for an obstacle to pass. It is for tasks from before this time."""
+    stopped_for: Annotated[str, Option(since=9)] = ""
+    """The id of the restore that has stopped it, and after which it starts again."""
 
 
 class Scaling(Part, frozen=True):

@@ -1,4 +1,7 @@
-"""Runs the planner of backups on the leader, and the attempts and checks that it begins."""
+"""Runs the planner of backups on the leader, and the attempts and checks that it begins.
+
+It also starts the services that an interrupted restore has left stopped.
+"""
 
 # shell: commits plans, and starts tasks
 
@@ -13,6 +16,7 @@ from covey.errors import Refused, Unavailable
 from covey.io.clock import now_ms
 from covey.io.waiting import aligned_s, within
 from manager.backups.planner import BackupAttempt, BackupPlanner
+from manager.backups.restore_stops import start_after, stopping_restores
 from manager.backups.sources import BackupItem
 from manager.store.store import Store
 
@@ -69,6 +73,8 @@ class BackupLoop:
 
     async def _plan(self) -> list[BackupAttempt]:
         try:
+            if ended := stopping_restores(self._store) - self._access.restores:
+                await self._store.update(partial(start_after, restore_ids=ended))
             return await self._store.update(
                 lambda draft: self._planner.plan(draft, self._access.busy(), now_ms(), time.time_ns())
             )

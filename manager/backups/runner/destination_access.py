@@ -29,6 +29,7 @@ class DestinationAccess:
         self._readers = Counter[str]()
         self.attempts = dict[str, tuple[BackupItem | None, asyncio.Task[None]]]()  # a check has no item
         self.as_owner = asyncio.Lock()
+        self.restores = set[str]()  # the ids of those that this manager runs
 
     def catalog(self) -> Catalog:
         """Return the destination that the secret names now. Raises `FailedPrecondition` if there is none."""
@@ -49,6 +50,15 @@ class DestinationAccess:
     def is_read(self, name: str) -> bool:
         """Tell whether a command is `reading` a series, so that none of its backups may be removed."""
         return name in self._readers
+
+    @asynccontextmanager
+    async def restoring(self, id: str) -> AsyncIterator[None]:
+        """Run a restore in this block. After it, `BackupLoop` starts whatever is still stopped for it."""
+        self.restores.add(id)
+        try:
+            yield
+        finally:
+            self.restores.discard(id)
 
     @asynccontextmanager
     async def reading(self, names: Iterable[str]) -> AsyncIterator[None]:

@@ -51,6 +51,7 @@ from manager.backups.restore_progress import (
     set_awaits_dump,
     task_of,
 )
+from manager.backups.restore_stops import start_after
 from manager.backups.restore_target import is_bound
 from manager.control.services.changes import start_service, stop_service
 from manager.dispatcher.call_node import CallNode, last_response
@@ -99,10 +100,7 @@ class Restorer:
         self._there = f"node {node_name(plan.node)}"
 
     async def run(self, command: str) -> AsyncGenerator[pb.BackupProgress, None]:
-        """Carry out the plan. The services that it has stopped are started again, even if it fails.
-
-        That is safe: no task starts on half restored volumes, and none gets clients before its dump is loaded.
-        """
+        """Carry out the plan. The services that it has stopped are started again, even if it fails."""
         dump = self._plan.dump
         try:
             async with aclosing(self._load_dump(dump, command) if dump else self._restore_volumes()) as steps:
@@ -112,13 +110,8 @@ class Restorer:
             await self._start_stopped()
 
     async def _start_stopped(self) -> None:
-        def start(draft: Draft) -> None:
-            for each in self._stopped:
-                if (service := draft.get(Service, each.id)) is not None and not service.pending_delete:
-                    start_service(draft, each.id)
-
         if self._stopped:
-            await self._store.update(start)
+            await self._store.update(partial(start_after, restore_ids=[self._plan.id]))
             self._stopped = []
 
     async def _restore_volumes(self) -> AsyncGenerator[pb.BackupProgress, None]:
@@ -381,7 +374,7 @@ class Restorer:
         """Make the volumes busy, and stop their services. A restore that is refused stops none."""
         running = services_to_stop(draft, self._plan)
         for each in running:
-            stop_service(draft, each.id)
+            stop_service(draft, each.id, restore_id=self._plan.id)
         return begin_restore(draft, self._plan, self._finish_advice(), now_ns, force=self._force), running
 
     async def _wait_until_unused(self) -> None:
@@ -467,6 +460,7 @@ class Restorer:
             snapshot_id=chosen.backup.id,
             detailed=True,  # agents of 0.8.0 still read it
             bytes=chosen.backup.size_bytes,
+            is_tree=chosen.backup.is_tree,
         )
 
     async def _wait_for_task(self, *, healthy: bool) -> Task:

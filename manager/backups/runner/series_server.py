@@ -270,7 +270,7 @@ class SeriesServer:
             )
             steps = restorer.run(request.command)
             lease = loading_dump(self._store, plan.service_id) if plan.dump else nullcontext()
-            async with lease, aclosing(steps):
+            async with self._access.restoring(plan.id), lease, aclosing(steps):
                 async for step in steps:
                     yield step
 

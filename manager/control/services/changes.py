@@ -325,9 +325,9 @@ def promote_service(
     draft.put(trials.promote(draft, service, now_ns))
 
 
-def stop_service(draft: Draft, service_id: str, precondition: str = "") -> None:
-    """Stop a service's tasks. The service keeps everything else."""
-    draft.put(replace(get_allowing(draft, service_id, precondition), stopped=True))
+def stop_service(draft: Draft, service_id: str, precondition: str = "", *, restore_id: str = "") -> None:
+    """Stop a service's tasks, for good or until a restore has ended. The service keeps everything else."""
+    draft.put(replace(get_allowing(draft, service_id, precondition), stopped=True, stopped_for=restore_id))
 
 
 def start_service(draft: Draft, service_id: str) -> None:
@@ -336,7 +336,7 @@ def start_service(draft: Draft, service_id: str) -> None:
     _refuse_one_off(draft, service)
     if service.stopped:
         awaited = stable_revision(draft, service).spec.depends_on
-        draft.put(replace(service, stopped=False, awaited=awaited))
+        draft.put(replace(service, stopped=False, stopped_for="", awaited=awaited))
 
 
 def remove_service(draft: Draft, service_id: str, precondition: str = "") -> None:

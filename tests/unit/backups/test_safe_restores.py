@@ -1,5 +1,9 @@
 """A restore or a late attempt costs no backup, and one into another service leaves the original alone."""
 
+import asyncio
+from functools import partial
+from unittest.mock import AsyncMock, Mock
+
 import pytest
 from msgspec.structs import replace
 
@@ -21,7 +25,11 @@ from manager.backups.known_series import live_series, with_losses, without_earli
 from manager.backups.planner import reads_data, record_check, record_damage, request_backups
 from manager.backups.restore_plan import RestorePlan, check_no_shared_storage, plan_restore, services_to_stop
 from manager.backups.restore_progress import failed_loads, set_awaits_dump
+from manager.backups.runner.backup_loop import BackupLoop
+from manager.backups.runner.destination_access import DestinationAccess
+from manager.backups.runner.restorer import Restorer
 from manager.backups.sources import lacks_its_dump
+from manager.control.services.changes import stop_service
 from manager.volumes.doubts import doubt_all
 from tests.support.planners.backup_clusters import MINUTE_S, BackupCluster
 from tests.support.planners.data_cluster import mount
@@ -265,6 +273,25 @@ def test_only_a_restore_into_another_service_stops_those_that_use_its_volumes(cl
     assert [each.name for each in services_to_stop(cluster.tables, plan)] == ["staging", "worker"]
     with pytest.raises(FailedPrecondition, match="covey service stop db"):
         plan_restore(cluster.tables, chosen, "", "", force=True)
+
+
+@pytest.mark.anyio
+async def test_a_new_leader_starts_what_a_restore_has_stopped(cluster: BackupCluster) -> None:
+    async def stopped_after_a_pass(access: DestinationAccess) -> list[str]:
+        await BackupLoop(store, access, Mock(), asyncio.Event())._plan()
+        return sorted(each.name for each in cluster.tables.all(Service) if each.stopped)
+
+    chosen, uploads = database(cluster), replace(UPLOADS, source="up2")
+    cluster.deploy("staging", "", replace(PG, source="pg2"), uploads)
+    worker = cluster.deploy("worker", "", uploads)
+    plan = plan_restore(cluster.tables, chosen, "", "", force=True, into="staging")
+    store = Mock(wraps=cluster.tables, update=AsyncMock(side_effect=cluster.call))
+    old = DestinationAccess(store)
+    async with old.restoring(plan.id):
+        cluster.call(partial(Restorer(store, Mock(), Mock(), plan, force=True)._begin, now_ns=0))
+        assert await stopped_after_a_pass(old) == ["staging", "worker"]
+        cluster.call(lambda draft: stop_service(draft, worker))  # a person wants it stopped
+        assert await stopped_after_a_pass(DestinationAccess(store)) == ["worker"]
 
 
 @pytest.mark.parametrize(
