@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
 from cli.app import print_notes, print_warnings
+from cli.copied_databases import alone, check_no_server_files, sparing_sqlite
 from cli.copy_places import CopyPlace, place_copy
 from cli.find_task import find_task
 from cli.task_copy import TaskFiles, target_here, unpack_here, write_to_stdout
@@ -18,6 +19,7 @@ from covey.backups.saved_paths import DUMP_PATH, backup_path
 from covey.client.backups import BackupClient
 from covey.client.cluster import ClusterClient
 from covey.errors import FailedPrecondition
+from covey.model.objects import Task
 from covey.v1.archives_pb2 import WriteArchive
 
 _VOLUME_NAME = "volume"  # for the top of a volume whose mount point is not known
@@ -44,31 +46,37 @@ class BackupCopy:
             if target.is_stream:
                 return await self._print(top, rest), target
             if task is not None:
-                return await self._to_task(TaskFiles(self._cluster.channel, task.id), top, rest)
+                return await self._to_task(task, top, rest)
             folder, name = place_copy(self._source, top.kind is ArchivedKind.FOLDER, *target_here(target))
             made = CopyPlace("", os.path.join(folder, name))
-            self._check_new(made, exists=await asyncio.to_thread(os.path.lexists, made.path))
+            self._check_new(made, exists=await _exists_here(made.path))
             rules = UnpackRules(only_new=not self._force)
-            return await unpack_here(folder, rules, _named(top, rest, name)), made
+            data = archive_of(sparing_sqlite(_named(top, rest, name), folder, _exists_here))
+            return await unpack_here(folder, rules, data), made
 
-    async def _to_task(
-        self, files: TaskFiles, top: ArchiveEntry, rest: ArchiveParts
-    ) -> tuple[int, CopyPlace]:
+    async def _to_task(self, task: Task, top: ArchiveEntry, rest: ArchiveParts) -> tuple[int, CopyPlace]:
         """Files get their owners back, so that the service can use them. A dump has none, and is the task's user's."""
+        files = TaskFiles(self._cluster.channel, task.id)
+
+        async def exists(path: str) -> bool:
+            return await files.status(path) is not None
+
         is_folder, is_dump = top.kind is ArchivedKind.FOLDER, self._path == DUMP_PATH
         folder, name = place_copy(self._source, is_folder, *await files.target(self._target))
         made = self._target._replace(path=posixpath.join(folder, name))
-        self._check_new(made, exists=await files.status(made.path) is not None)
+        if is_there := await exists(made.path):
+            check_no_server_files(task, made.path)
+        self._check_new(made, exists=is_there)
         asked = WriteArchive(
             path=folder, keep_kinds=True, keep_owners=not is_dump, as_user=is_dump, only_new=not self._force
         )
-        async with aclosing(_named(top, rest, name)) as data:
+        async with aclosing(archive_of(sparing_sqlite(_named(top, rest, name), folder, exists))) as data:
             return await files.send(asked, data), made
 
     async def _print(self, top: ArchiveEntry, rest: ArchiveParts) -> int:
         if top.kind is ArchivedKind.FOLDER:
-            return await write_to_stdout(_named(top, rest, posixpath.basename(self._source.path)))
-        return await write_to_stdout(content_of(top, rest))
+            return await write_to_stdout(archive_of(_named(top, rest, posixpath.basename(self._source.path))))
+        return await write_to_stdout(content_of(top, alone(rest, self._source.path)))
 
     def _check_new(self, place: CopyPlace, *, exists: bool) -> None:
         if exists and not self._force:
@@ -86,5 +94,9 @@ class BackupCopy:
                 yield answer.data
 
 
-def _named(top: ArchiveEntry, rest: ArchiveParts, name: str) -> AsyncGenerator[bytes, None]:
-    return archive_of(renamed(preceded(top, rest), TOP, os.fsencode(name)))
+async def _exists_here(path: str) -> bool:
+    return await asyncio.to_thread(os.path.lexists, path)
+
+
+def _named(top: ArchiveEntry, rest: ArchiveParts, name: str) -> ArchiveParts:
+    return renamed(preceded(top, rest), TOP, os.fsencode(name))

@@ -75,7 +75,8 @@ def copy_files(host: Host, name: str, path: str, target: str, force: bool) -> No
 
     PATH is as `covey backup files` shows it. DEST is a path on this machine, TASK:PATH in a running task, or - for
     standard output, where a folder is a tar archive. The copy goes into DEST if that is a folder, and else gets this
-    name. In a task, files get their owners back; on this machine, they belong to you.
+    name. In a task, files get their owners back; on this machine, they belong to you. An SQLite file comes with its
+    log. Not even --force replaces a database.
     """
     place = as_usage_error(lambda: parse_place(target))
     if place.is_stream and sys.stdout.isatty():

@@ -8,7 +8,7 @@ from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import DUMP_FILE, SeriesEntry, slot_name
 from covey.model.names import listed
 
-from .selection import ChosenBackup, ambiguity_text, chosen_by
+from .selection import ChosenBackup, ambiguity_text, chosen_by, is_meant
 
 DUMP_PATH = DUMP_FILE.encode()
 
@@ -36,7 +36,9 @@ def choose_for_path(
     def holds(top: bytes, inner: bytes) -> bool:
         return not top or inner == top or inner.startswith(top.rstrip(b"/") + b"/")
 
-    found = sorted(chosen_by(all_series, name), key=shown_top)
+    dumps = [each for each in all_series if each.backups and not each.source.volume and is_meant(each, name)]
+    # The dump counts even if the database has been saved as files since.
+    found = sorted(chosen_by(dumps if dumps and path == DUMP_PATH else all_series, name), key=shown_top)
     if not found[0].series.source.service:  # these have the cluster's keys
         raise InvalidArgument(
             f"{name} is a backup of the cluster itself, which is only restored as a whole; name a service"

@@ -17,6 +17,10 @@ DATABASE_FILES = {
 }
 """For each server, a pattern for the last components of a path."""
 
+SQLITE_HEADER = b"SQLite format 3\0"
+SQLITE_LOGS = ("-wal", "-journal")
+"""The suffixes of the files without which an SQLite file lacks transactions, or is damaged."""
+
 _INNODB = ("ibtmp1", r"ib_logfile0|#innodb_redo/.+")
 _PARTS = {  # what a directory has while its server runs, and its log
     "PostgreSQL": (r"postmaster\.pid", r"pg_(wal|xlog)/.+"),

@@ -8,6 +8,8 @@
 * `planner`: keeps a `BackupSeries` for each chosen item, begins attempts to save it, and records how they end.
 * `stamps`: notices backups that the store does not know, because it has gone back in time with its disk.
 * `known_series`: corrects the destination's list of series by what the store knows, such as backups that are missing.
+* `shared_series`: finds the backups of a shared volume by the name of any of its services.
+* `other_service`: what a restore into another service does for its passwords.
 * `restore_target`: the slot and the node that get a restore.
 * `restore_warnings`: what a restore cannot close, hold back or undo.
 * `restore_plan`: where the backups that people have chosen go.

@@ -43,7 +43,7 @@ from manager.volumes import records
 from manager.volumes.restores import is_restoring
 from manager.volumes.upgrade import VOLUMES_SINCE, is_migrated
 
-from .coverage import why_unscheduled
+from .coverage import coverage, why_unscheduled
 from .destination import check_not_paused, destination_secret
 from .dump_or_files import is_pending, skipped, stands_for_files
 from .known_series import end_series, forget_oldest_series
@@ -508,6 +508,10 @@ def request_backups(draft: Draft, service: Service, now_ns: int) -> list[BackupS
             raise FailedPrecondition(f"service {service.name} has no scheduled backups: {why}")
         if service.unloaded:
             raise FailedPrecondition(unloaded_text(service.name))
+        if left := next((e for e in coverage(draft) if e.service == service.name and e.reason), None):
+            raise FailedPrecondition(
+                f"no backup can save the data of service {service.name}: {left.name}: {left.reason}"
+            )
         raise FailedPrecondition(
             f"service {service.name} has no data to save yet; `covey service why "
             f"{service.name}` shows what it waits for"

@@ -18,14 +18,13 @@ from typing import NamedTuple
 from covey.archives import attributes
 from covey.io.rooted_paths import open_below
 from covey.io.trees import remove_tree, walk_tree
-from covey.model.database_files import database_with, is_split
+from covey.model.database_files import SQLITE_HEADER, SQLITE_LOGS, database_with, is_split
 
 from .disk_room import shortage
 
 TOP = "."
-_SQLITE = b"SQLite format 3\0"
 _SQLITE_PAGE_BYTES_MIN = 512
-_JOURNALS = ("-wal", "-shm", "-journal")
+_JOURNALS = (*SQLITE_LOGS, "-shm")
 _PIECE_BYTES = 256 * 1024
 _READ = os.O_RDONLY | os.O_NOATIME | os.O_CLOEXEC
 _FICLONE = 0x40049409
@@ -88,7 +87,7 @@ def _is_sqlite(folder: int, name: str, beside: Collection[str]) -> bool:
             return True
         with ExitStack() as opened:
             file = _readable(opened, _closing(opened, _place(folder, name)))
-            return file is not None and os.pread(file, len(_SQLITE), 0) == _SQLITE
+            return file is not None and os.pread(file, len(SQLITE_HEADER), 0) == SQLITE_HEADER
     return False
 
 

@@ -82,6 +82,8 @@ def moved(entry: ArchiveEntry, old: bytes, new: bytes) -> ArchiveEntry:
     """Return an entry within `old` as it is once that is called `new`. A hard link must lead to a file within it."""
 
     def rename(name: bytes) -> bytes:
+        if not is_within(name, old):  # such as `top-wal`
+            return new + name.removeprefix(old)
         return (new + b"/" + name[len(old) :].lstrip(b"/")).rstrip(b"/")
 
     is_link = entry.kind is ArchivedKind.HARD_LINK
@@ -89,7 +91,7 @@ def moved(entry: ArchiveEntry, old: bytes, new: bytes) -> ArchiveEntry:
 
 
 async def renamed(parts: ArchiveParts, old: bytes, new: bytes) -> ArchiveParts:
-    """Give the top of an archive another name."""
+    """Give the top of an archive another name, and also the files beside it whose names begin with its own."""
     async with aclosing(parts):
         async for part in parts:
             yield moved(part, old, new) if isinstance(part, ArchiveEntry) else part

@@ -17,6 +17,7 @@ from covey.backups.saved_paths import shown_top
 from covey.backups.selection import ChosenBackup
 from covey.errors import InvalidArgument, NotFound
 from covey.model.backups import DUMP_FILE, VOLUME_FILE, VOLUME_TREE
+from covey.model.database_files import SQLITE_HEADER, SQLITE_LOGS
 
 from .archive_parts import ArchiveParts, extracted, is_within, moved, parts_of, renamed, within
 from .restic import Restic
@@ -72,17 +73,31 @@ class BackupFiles:
                 yield entry
 
     async def read(self, path: bytes) -> ArchiveParts:
-        """Yield a file, or a folder and all below it, under the name `TOP`. Raises `NotFound` if there is none."""
-        is_found = False
-        parts = extracted(self._archive, self._inner(path), TOP) if self._is_archive else self._tree(path)
-        async with aclosing(parts):
+        """Yield a file, or a folder and all below it, under the name `TOP`. Raises `NotFound` if there is none.
+
+        An SQLite file is followed by its logs, such as `top-wal`, unless they are empty.
+        """
+        top, head = None, b""
+        async with aclosing(self._parts(path)) as parts:
             async for part in parts:
-                if not is_found and isinstance(part, ArchiveEntry):
-                    _require_file_or_folder(part, path)
-                is_found = True
+                if top is None and isinstance(part, ArchiveEntry):
+                    _require_file_or_folder(top := part, path)
+                elif isinstance(part, bytes):
+                    head += part[: len(SQLITE_HEADER) - len(head)]
                 yield part
-        if not is_found:
+        if top is None:
             raise not_saved(self._chosen, path)
+        if head == SQLITE_HEADER and top.kind is ArchivedKind.FILE and not self._is_dump:
+            for suffix in map(str.encode, SQLITE_LOGS):
+                async with aclosing(renamed(self._parts(path + suffix), TOP, TOP + suffix)) as parts:
+                    log = await anext(parts, None)
+                    if isinstance(log, ArchiveEntry) and log.kind is ArchivedKind.FILE and log.size:
+                        yield log
+                        async for part in parts:
+                            yield part
+
+    def _parts(self, path: bytes) -> ArchiveParts:
+        return extracted(self._archive, self._inner(path), TOP) if self._is_archive else self._tree(path)
 
     async def _tree(self, path: bytes) -> ArchiveParts:
         stored = self._stored(path)

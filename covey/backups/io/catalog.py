@@ -11,7 +11,7 @@ others.
 import asyncio
 import secrets
 import time
-from collections.abc import AsyncIterator, Collection, Iterable, Sequence
+from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.backups.destination import Repository
 from covey.backups.retention import in_order
-from covey.backups.selection import series_meant
+from covey.backups.selection import is_meant, series_meant
 from covey.backups.tags import WHOLE, backup_of, tags_of
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, NotFound, Unauthenticated, Unavailable
 from covey.io.waiting import cancel_and_wait
@@ -147,13 +147,24 @@ class Catalog:
         entries = await self._entries()
         return [_entry(each) for _, each in sorted(entries.items()) if removed or "removed" not in each.facts]
 
-    async def listed(self, names: Collection[str], *, beside: bool = False) -> list[SeriesEntry]:
+    async def listed(
+        self,
+        names: Collection[str],
+        *,
+        beside: bool = False,
+        shared: Mapping[str, Collection[str]] | None = None,
+    ) -> list[SeriesEntry]:
         """Read the series that the names mean, with their backups; all series if there are no names.
 
-        With `beside`, also read the series of the volumes that were saved beside the dumps among them.
+        With `beside`, also read the series of the volumes that were saved beside the dumps among them. A name also
+        means the series that `shared` has for it.
         """
         present = await self.series()
-        found = await self._with_backups(series_meant(present, names) if names else present)
+        wanted = list[str]()
+        for name in names:
+            more = [each.name for each in present if each.name in (shared or {}).get(name, ())]
+            wanted += [name, *more] if not more or any(is_meant(each, name) for each in present) else more
+        found = await self._with_backups(series_meant(present, wanted) if names else present)
         others = {name for each in found for backup in each.backups for name in backup.beside if beside}
         others -= {each.name for each in found}
         return found + await self._with_backups(each for each in present if each.name in others)

@@ -11,6 +11,7 @@ from covey.backups.io.catalog import Catalog
 from covey.errors import FailedPrecondition
 from covey.model.backups import SeriesEntry
 from manager.backups.destination import destination_in, destination_secret, secret_data
+from manager.backups.shared_series import shared_series
 from manager.backups.sources import BackupItem
 from manager.store.store import Store
 
@@ -40,8 +41,9 @@ class DestinationAccess:
         return self._catalog
 
     async def listed(self, names: Iterable[str]) -> list[SeriesEntry]:
-        """Read the series that these names mean, or all, with their backups."""
-        return await self.catalog().listed(list(names))
+        """Read the series that these names mean, or all, with their backups. Those of shared volumes count too."""
+        shared = {name: shared_series(self._store, name) for name in names}
+        return await self.catalog().listed(shared, shared=shared)
 
     def busy(self) -> dict[str, BackupItem | None]:
         """Return the series for which no attempt may begin, each with the item of its running attempt, or else None."""

@@ -12,16 +12,18 @@ from covey.backups.io.archive_parts import archive_of
 from covey.backups.io.backup_files import BackupFiles, not_saved
 from covey.backups.io.restic import Restic
 from covey.backups.saved_paths import backup_path, choose_for_path, shown_top
-from covey.backups.selection import ChosenBackup
-from covey.model.backups import time_text
+from covey.backups.selection import ChosenBackup, dump_or_files
+from covey.model.backups import SeriesEntry, time_text
 from covey.v1 import backups_pb2 as pb
 from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import BackupsService
-from manager.backups.known_series import live_series, naming_other_copies, with_losses, without_earlier_series
+from manager.backups.known_series import live_series, with_losses, without_earlier_series
+from manager.backups.shared_series import as_seen_by
 from manager.store.store import Store
 
 from .destination_access import DestinationAccess
 
+_OLDER_DUMP = "the database has been saved as files since this dump"
 _FILE_BYTES = 32  # what a file takes in a message, besides its path
 _INT64_MAX = 2**63 - 1
 _MODES = {
@@ -51,7 +53,7 @@ class BackupFileServer:
         self, request: pb.BackupFilesRequest, caller: Caller
     ) -> AsyncIterator[pb.ListBackupFilesResponse]:
         path, is_found = backup_path(request.path), False
-        chosen = await self._choose(request.name, path, above=True)
+        chosen = choose_for_path(await self._series(request.name), request.name, path, above=True)
         async with self._access.reading(each.series.name for each in chosen):
             for each in chosen:
                 yield pb.ListBackupFilesResponse(progress=_announcement(each))
@@ -70,8 +72,10 @@ class BackupFileServer:
     async def _read(
         self, request: pb.BackupFilesRequest, caller: Caller
     ) -> AsyncIterator[pb.ReadBackupFilesResponse]:
-        path = backup_path(request.path)
-        chosen, *below = await self._choose(request.name, path, above=False)
+        path, series = backup_path(request.path), await self._series(request.name)
+        chosen, *below = choose_for_path(series, request.name, path, above=False)
+        if ":" not in request.name and chosen.series not in dump_or_files(series):
+            yield pb.ReadBackupFilesResponse(progress=pb.BackupProgress(warning=_OLDER_DUMP))
         async with self._access.reading([chosen.series.name]):
             for step in (_announcement(chosen), *_omissions(chosen, below, path)):
                 yield pb.ReadBackupFilesResponse(progress=step)
@@ -79,12 +83,9 @@ class BackupFileServer:
                 async for piece in pieces:
                     yield pb.ReadBackupFilesResponse(data=piece)
 
-    async def _choose(self, name: str, path: bytes, *, above: bool) -> list[ChosenBackup]:
-        with naming_other_copies(self._store, [name]):
-            found = with_losses(live_series(self._store), await self._access.listed([name]), [name])
-            return choose_for_path(
-                without_earlier_series(self._store, found, [name]), name, path, above=above
-            )
+    async def _series(self, name: str) -> list[SeriesEntry]:
+        found = with_losses(live_series(self._store), await self._access.listed([name]), [name])
+        return as_seen_by(self._store, name, without_earlier_series(self._store, found, [name]))
 
     async def _files(self, chosen: ChosenBackup) -> BackupFiles:
         repository = await self._access.catalog().repository(chosen.series, chosen.backup.repository)

@@ -42,6 +42,7 @@ from manager.backups.known_series import (
     with_losses,
     without_earlier_series,
 )
+from manager.backups.other_service import for_another_service, password_warnings
 from manager.backups.planner import record_removal, request_backups, request_cluster_backups
 from manager.backups.restore_plan import NodeHasData, plan_restore
 from manager.backups.restore_warnings import passed_over_warnings, torn_database_risks
@@ -244,7 +245,8 @@ class SeriesServer:
             found = with_losses(live_series(self._store), await catalog.listed(names, beside=True), names)
             if catalog.damage:
                 yield pb.BackupProgress(warning=catalog.damage)
-            chosen = choose_backups(without_earlier_series(self._store, found, names), names)
+            found = without_earlier_series(self._store, found, names)
+            chosen = choose_backups(for_another_service(found, names) if request.into else found, names)
         if not chosen[0].series.source.service:
             async with aclosing(self._restore_own(chosen[0], request)) as own_steps:
                 async for step in own_steps:
@@ -261,6 +263,8 @@ class SeriesServer:
             plan = plan_restore(self._store, chosen, request.node, request.command, force=force, into=into)
         except NodeHasData as refusal:
             raise await checked_refusal(self._call_node, refusal) from None
+        for warning in password_warnings(self._store, plan):
+            yield pb.BackupProgress(warning=warning)
         # A restore into another service does not change the original's data, so its backups can go on.
         async with (self._access.reading if into else self._access.holding)(
             each.series.name for each in chosen

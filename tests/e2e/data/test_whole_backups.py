@@ -3,8 +3,11 @@
 import os
 import re
 import signal
+import sqlite3
+import subprocess
 import time
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from datetime import datetime
 from itertools import count, pairwise
 from pathlib import Path
@@ -74,10 +77,8 @@ class Shop:
     def back_up_and_check(self) -> str:
         """Return the names of the backups that were restored."""
         promised = len(self.acks())
-        self.dev.covey("backup", "run", self.name, timeout_s=300)
-        restored = self.dev.covey(
-            "backup", "restore", self.name, "--into", self.check, "--force", timeout_s=600
-        )
+        made = self.dev.covey("backup", "run", self.name, timeout_s=300).strip()
+        restored = self.dev.covey("backup", "restore", made, "--into", self.check, "--force", timeout_s=600)
         counts = self.dev.until(
             "an answer", lambda: self.dev.covey("exec", self.check, "sh", "-c", self.app.counts)
         )
@@ -170,3 +171,25 @@ def test_an_sqlite_file_is_saved_as_of_one_moment(own: DevCluster) -> None:
     shop = Shop(own, "sqlite")
     shop.back_up_and_check()
     assert len(shop.freezes()) == 1
+
+
+@pytest.mark.campaign
+def test_a_copy_of_an_sqlite_file_has_its_log_and_replaces_no_database(
+    own: DevCluster, tmp_path: Path
+) -> None:
+    shop = Shop(own, "sqlite-wal")
+    promised, file = len(shop.acks()), f"{shop.app.data}/app.db"
+    own.create("worker", f"--mount=source={shop.name},target=/shared", own.tools)
+    own.covey("backup", "run", "worker", timeout_s=300)
+    own.covey("backup", "cp", "worker", "/shared/app.db", str(tmp_path / "copy.db"))
+    own.covey("volume", "backup", shop.name, "-o", str(tmp_path / "data.tar"))
+    subprocess.run(["tar", "-xf", "data.tar"], cwd=tmp_path, check=True)
+    for name in ("copy.db", "app.db"):
+        with closing(sqlite3.connect(tmp_path / name)) as copy:
+            counts = [copy.execute(f"SELECT count(*) FROM {e}").fetchone()[0] for e in ("orders", "payments")]
+        assert counts[0] == counts[1] >= promised
+    for path, target in ((file, shop.app.data), (shop.app.data, "/")):
+        assert "app.db exists" in own.refused(
+            "backup", "cp", "--force", shop.name, path, f"{shop.name}:{target}"
+        )
+    shop.until_it_writes()

@@ -19,17 +19,19 @@ from covey.backups.io.restic import Restic
 from covey.backups.selection import ChosenBackup
 from covey.errors import Corrupt, InvalidArgument, NotFound
 from covey.model.backups import VOLUME_FILE, VOLUME_TREE, Backup, SeriesEntry
+from covey.model.database_files import SQLITE_HEADER
 from covey.model.objects import BackupSource
 from tests.support.data.backups import PASSWORD, plain_restic
 
 pytestmark = [pytest.mark.anyio, pytest.mark.programs, pytest.mark.timeout(600)]
 SERIES = SeriesEntry("app.1.data.1", BackupSource("app", "1", "data", "a"))
 LARGE, SPARSE = os.urandom(1_500_001), bytes(2_000_000) + b"middle" + bytes(1_000_000)
+SQLITE = {"db/app.db": SQLITE_HEADER, "db/app.db-journal": b"", "db/app.db-wal": b"log"}
 FILES = {"a/first": b"linked", "b/[x]*": b"odd", "b/c/large": LARGE, "b/\udcff": b"", "b2/other": b"beside"}
 
 
 def _fill(top: Path) -> None:
-    for name, data in FILES.items():
+    for name, data in (FILES | SQLITE).items():
         (top / name).parent.mkdir(parents=True, exist_ok=True)
         (top / name).write_bytes(data)
     for name in ("b/second", "b/third"):
@@ -75,7 +77,7 @@ async def folder(files: BackupFiles, path: bytes) -> tarfile.TarFile:
 
 async def test_files_are_listed_below_their_mount_point(files: BackupFiles) -> None:
     everything = {each.name: each.size async for each in files.listed(b"/srv")}
-    assert (min(everything), len(everything)) == (b"/srv/data", 15)
+    assert (min(everything), len(everything)) == (b"/srv/data", 19)
     assert everything[b"/srv/data/sparse"] == len(SPARSE)
     assert [e.name async for e in files.listed(b"/srv/data/b/c")] == [
         b"/srv/data/b/c",
@@ -95,6 +97,12 @@ async def test_a_folder_comes_with_the_data_of_its_hard_links_and_nothing_else(f
         }
 
 
+async def test_an_sqlite_file_comes_with_its_log(files: BackupFiles) -> None:
+    with await folder(files, b"/srv/data/db/app.db") as archive:
+        found = {each.name: file.read() for each in archive if (file := archive.extractfile(each))}
+    assert found == {"top": SQLITE_HEADER, "top-wal": b"log"}
+
+
 @pytest.mark.campaign
 async def test_each_kind_of_file_is_read_or_refused(files: BackupFiles) -> None:
     for name, data in {"sparse": SPARSE, "b/third": b"linked", **FILES}.items():
@@ -102,7 +110,7 @@ async def test_each_kind_of_file_is_read_or_refused(files: BackupFiles) -> None:
     with await folder(files, b"/srv/data/empty") as archive:
         assert [(each.name, each.mode, each.isdir()) for each in archive] == [("top", 0o750, True)]
     with await folder(files, b"/srv/data") as archive:
-        assert len(archive.getnames()) == 15
+        assert len(archive.getnames()) == 19
     with pytest.raises(NotFound, match="has no /srv/data/b/la;"):
         await content(files, b"/srv/data/b/la")
     with pytest.raises(InvalidArgument, match="is a symbolic link"):

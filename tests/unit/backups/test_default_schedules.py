@@ -9,10 +9,11 @@ from msgspec.structs import replace
 
 from cli.spec.apply_options import update_spec
 from covey.backups.destination import read_destination
+from covey.backups.saved_paths import choose_for_path
 from covey.client.volumes import NodeVolume
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.backup_schedules import CLUSTER_DEFAULT, NEVER, VOLUME_DEFAULT
-from covey.model.backups import IMAGES, STATE
+from covey.model.backups import IMAGES, STATE, Backup, SeriesEntry
 from covey.model.objects import BackupSettings, BackupSource, ClusterImage, Node
 from covey.model.project_data import kept_volume_name, with_kept_volumes
 from covey.model.specs import Mount, StoredFileSpec
@@ -23,6 +24,7 @@ from covey.wording.backup_coverage import coverage_text
 from manager.backups.coverage import coverage
 from manager.backups.destination import clear_destination, set_destination
 from manager.backups.planner import BackupPlanner, request_backups
+from manager.backups.shared_series import as_seen_by, shared_series
 from manager.control.clusters import update_cluster
 from manager.control.files.changes import create_file
 from manager.control.services.backup_notes import backup_warnings
@@ -177,6 +179,23 @@ def test_a_volume_is_saved_once_and_stays_in_its_series(cluster: NamedCluster) -
     cluster.stop(api)
     cluster.run(2)
     assert cluster.night() == []
+
+
+def test_each_service_of_a_volume_finds_its_files_below_its_own_mount_point(cluster: NamedCluster) -> None:
+    cluster.deploy("web")
+    cluster.night()
+    cluster.deploy("worker", "", replace(mount("data"), target="/media"))
+    (known,) = (each for each in cluster.series() if each.source.volume)
+    listed = [SeriesEntry(known.id, known.source, backups=(Backup("0123abcd", path="/data"),))]
+    for name in ("worker", "worker.1", "worker:0123abcd"):
+        (chosen,) = choose_for_path(as_seen_by(cluster.tables, name, listed), name, b"/media/a", above=False)
+        assert chosen.series.name == known.id
+    assert [shared_series(cluster.tables, each) for each in ("web", "worker.2", known.id)] == [{}] * 3
+
+
+def test_a_backup_by_hand_says_why_nothing_can_be_saved(cluster: NamedCluster) -> None:
+    with pytest.raises(FailedPrecondition, match="/srv/wiki: it is a folder of the host"):
+        cluster.run_now(cluster.deploy("wiki", "", Mount(MountKind.BIND, "/srv/wiki", "/wiki")))
 
 
 def test_schedules_of_services_replace_the_default_but_not_each_other(cluster: NamedCluster) -> None:

@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.backups.retention import expired
+from covey.backups.saved_paths import choose_for_path
 from covey.backups.selection import choose_backups
 from covey.backups.tags import backup_of, tags_of
 from covey.errors import InvalidArgument
@@ -15,7 +16,9 @@ from covey.model.specs import Mount, Retention
 from covey.model.states import MountKind
 from covey.parse.backup import backup_policy
 from covey.validation.backups import check_backup_change
+from manager.backups.other_service import for_another_service, password_warnings
 from manager.backups.planner import record_end, record_success, request_backups
+from manager.backups.restore_plan import plan_restore
 from manager.backups.restore_warnings import passed_over_warnings, torn_database_risks
 from tests.support.planners.backup_clusters import POSTGRES, BackupCluster
 from tests.support.planners.data_cluster import mount
@@ -154,6 +157,37 @@ def test_a_restore_takes_the_newer_of_dump_and_files() -> None:
     ]
     by_command = series("", "a+b", Backup("dump", 5))
     assert chosen(by_command, series("rows", "a", whole), series("uploads", "b", whole)) == ["dump"]
+
+
+def test_another_service_gets_an_incomplete_dump_rather_than_the_files_saved_for_it() -> None:
+    def taken(dump: Backup, *files: Backup, name: str = "db") -> list[str]:
+        found = for_another_service([series("", "a", dump), series("rows", "a", *files)], [name])
+        return [each.backup.id for each in choose_backups(found, [name])]
+
+    dump = Backup("dump", 5, database="postgres", warnings=("the settings of ALTER SYSTEM",))
+    files = Backup("files", 6, consistent=True)
+    assert taken(dump, replace(files, id="older", at_ns=4), files) == ["dump"]
+    assert taken(dump, files, name="db.1.rows.x") == taken(dump, files, name="db:files") == ["files"]
+    assert taken(replace(dump, warnings=()), files) == ["files"], "a later dump has failed"
+    assert taken(dump, files, replace(files, id="later", at_ns=7)) == ["later"]
+    assert taken(dump, replace(files, at_ns=86_400 * 10**9)) == ["files"]
+
+
+def test_another_service_is_told_that_the_files_of_a_server_bring_its_passwords() -> None:
+    cluster = ServerCluster(replace(POSTGRES, target="/var/lib/mysql"), title="MySQL")
+    cluster.round(consistent=True)
+    (known,) = cluster.series()
+    cluster.deploy("staging", "", replace(mount("other"), target="/var/lib/mysql"))
+    backup = Backup("0123abcd", path="/var/lib/mysql", consistent=True)
+    taken = choose_backups([SeriesEntry(known.id, known.source, backups=(backup,))], ["db"])
+    plan = plan_restore(cluster.tables, taken, "", "", force=True, into="staging")
+    assert "staging gets the passwords and settings of db" in password_warnings(cluster.tables, plan)[0]
+    assert password_warnings(cluster.tables, plan._replace(original="")) == []
+
+
+def test_the_last_dump_can_be_copied_although_the_files_are_newer() -> None:
+    both = [series("", "a", Backup("dump", 5)), series("rows", "a", Backup("files", 6, consistent=True))]
+    assert [each.backup.id for each in choose_for_path(both, "db", b"dump", above=False)] == ["dump"]
 
 
 def test_a_backup_that_lacks_a_database_is_passed_over_and_pushes_out_none() -> None:
