@@ -17,7 +17,7 @@ from tests.support.docker_api.real_programs import search_path
 
 _KEY, _SECRET = "the-access-key", "the-secret-key-of-the-storage"
 # SeaweedFS names sockets in /tmp after its ports, so two servers need different ports even in different namespaces.
-_PORT = 12_000 + os.getpid() % 2_000 * 4
+_PORT = 9_000 + os.getpid() % 250 * 4  # the fabric lets 8000 to 9999 pass
 
 
 def find_weed() -> str:
