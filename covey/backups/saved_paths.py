@@ -8,7 +8,7 @@ from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import DUMP_FILE, SeriesEntry, slot_name
 from covey.model.names import listed
 
-from .selection import ChosenBackup, ambiguity_text, chosen_by, is_meant
+from .selection import ChosenBackup, ambiguity_text, chosen_by, is_meant, newest_backup
 
 DUMP_PATH = DUMP_FILE.encode()
 
@@ -25,6 +25,19 @@ def shown_top(chosen: ChosenBackup) -> bytes:
     return backup_path(chosen.backup.path.encode() or b"/") if chosen.series.source.volume else DUMP_PATH
 
 
+def maybe_covered(all_series: Sequence[SeriesEntry], dump: ChosenBackup) -> list[ChosenBackup]:
+    """Return the newest backups of the volumes that a command's dump stands for only because it lacks `dump-covers`."""
+    source, backup = dump.series.source, dump.backup
+    if source.volume or backup.database or backup.covers or len(source.lineages) < 2:
+        return []
+    of_slot = (each for each in all_series if each.backups and slot_name(each.source) == slot_name(source))
+    return [
+        ChosenBackup(e, newest_backup(e))
+        for e in of_slot
+        if e.source.volume and e.source.lineage in source.lineages
+    ]
+
+
 def choose_for_path(
     all_series: Sequence[SeriesEntry], name: str, path: bytes, *, above: bool
 ) -> list[ChosenBackup]:
@@ -39,6 +52,9 @@ def choose_for_path(
     dumps = [each for each in all_series if each.backups and not each.source.volume and is_meant(each, name)]
     # The dump counts even if the database has been saved as files since.
     found = sorted(chosen_by(dumps if dumps and path == DUMP_PATH else all_series, name), key=shown_top)
+    if ":" not in name:
+        more = [each for dump in found for each in maybe_covered(all_series, dump) if each not in found]
+        found = sorted([*found, *more], key=shown_top)
     if not found[0].series.source.service:  # these have the cluster's keys
         raise InvalidArgument(
             f"{name} is a backup of the cluster itself, which is only restored as a whole; name a service"

@@ -9,6 +9,7 @@ from covey.backups.databases import database_setting
 from covey.backups.dumped_files import dumped_mounts, dumps_folder, lacks_dump_covers, saved_mounts
 from covey.derived.database_servers import database_server, dump_kind
 from covey.errors import InvalidArgument
+from covey.model.backup_schedules import takes_default
 from covey.model.backups import has_dump, policy_text
 from covey.model.names import listed
 from covey.model.specs import BackupPolicy, Mount, Retention, ServiceSpec
@@ -51,17 +52,23 @@ def check_backup(spec: ServiceSpec) -> None:
 
 def check_backup_change(spec: ServiceSpec, before: ServiceSpec | None) -> None:
     """Refuse what a service may keep, but not get."""
-    if (
-        spec.backup is not None
-        and lacks_dump_covers(spec)
-        and not (before and before.backup and lacks_dump_covers(before))
-    ):
+    is_kept = before is not None and _needs_dump_covers(before) and (before.backup or not spec.backup)
+    if _needs_dump_covers(spec) and not is_kept:
         targets = listed([each.target for each in saved_mounts(spec)])
         raise InvalidArgument(
             f"backup-command: service {spec.name} has several volumes, at {targets}; add dump-covers=PATH to its "
-            "backup to say which of them the dump replaces, or dump-covers=none. The others are saved as files",
+            "backup to say which of them the dump replaces, or dump-covers=none, as in '@daily keep-daily=7 "
+            "dump-covers=PATH'. The others are saved as files",
             field="backup-command",
         )
+
+
+def _needs_dump_covers(spec: ServiceSpec) -> bool:
+    return lacks_dump_covers(spec) and (spec.backup is not None or _is_dumped_by_default(spec))
+
+
+def _is_dumped_by_default(spec: ServiceSpec) -> bool:
+    return takes_default(spec) and not spec.mode.kind.job
 
 
 def _may_be_dumped(spec: ServiceSpec) -> bool:
@@ -131,7 +138,7 @@ def backup_doubts(spec: ServiceSpec) -> list[str]:
 def backup_risks(spec: ServiceSpec) -> list[str]:
     """Say which data the backups of a service may lack, although one might think that they have it."""
     if spec.backup is None:
-        return []
+        return _command_doubts(spec) if _is_dumped_by_default(spec) else []
     return (_not_saved(spec) if _leaves_data_out(spec) else []) + _command_doubts(spec)
 
 

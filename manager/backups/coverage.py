@@ -14,7 +14,7 @@ from covey.model.backup_schedules import (
     volume_policy,
 )
 from covey.model.backups import IMAGES, STATE, policy_text, slot_name
-from covey.model.objects import Cluster, Node, Service, Task
+from covey.model.objects import BackupSeries, Cluster, Node, Service, Task
 from covey.model.project_data import anonymous_targets
 from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import MountKind
@@ -50,12 +50,13 @@ def why_unscheduled(view: View, cluster: Cluster, service: Service, spec: Servic
 def coverage(view: View) -> list[CoveredData]:
     """List the cluster's own data, and then that of the services."""
     cluster, rows = get_cluster(view), dict[tuple[str, str], CoveredData]()
-    for each in service_items(view, cluster).values():
+    for id, each in service_items(view, cluster).items():
         item, source = each.item, each.item.source
         assert item.spec.backup is not None, "it is scheduled"
         schedule = policy_text(item.spec.backup) + (" (not while it is stopped)" if each.is_stopped else "")
+        is_dumped = not (source.volume or (view.get(BackupSeries, id) or BackupSeries()).skipped)
         for name in _names(item):
-            row = CoveredData(name, source.service, item.node_id, schedule, is_dumped=not source.volume)
+            row = CoveredData(name, source.service, item.node_id, schedule, is_dumped=is_dumped)
             rows.setdefault((item.node_id, name), row)
     for service in (each for each in view.all(Service) if not each.pending_delete):
         if (spec := stable_revision(view, service).spec).one_off is None:

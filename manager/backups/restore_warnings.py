@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from covey.backups.dumped_files import covers_mount, saved_mounts
+from covey.backups.saved_paths import maybe_covered
 from covey.backups.selection import ChosenBackup
 from covey.derived.bindings import slots_of
 from covey.model.backups import Backup, SeriesEntry, time_text
@@ -63,6 +64,18 @@ def _may_have_run(view: View, series: SeriesEntry, backup: Backup) -> bool:
         return known.is_doubtful
     slots = slots_of(Indexed(view), volume) if volume else ()
     return any(series.source.volume in database_volumes(view, *each) for each in slots)
+
+
+def emptied_volume_risks(all_series: Sequence[SeriesEntry], chosen: Sequence[ChosenBackup]) -> list[str]:
+    """Refuse to empty volumes that have backups for a dump that may not cover them, unless the user has named any."""
+    dump, *files = chosen
+    if files or not (saved := maybe_covered(all_series, dump)):
+        return []
+    return [
+        f"this empties {listed([each.series.source.volume for each in saved])}, as nobody has said which of them the "
+        f"dump covers; to get the files of the others back, name {dump.series.name} together with their series: "
+        f"{listed([each.series.name for each in saved])}"
+    ]
 
 
 def passed_over_warnings(chosen: Sequence[ChosenBackup]) -> list[str]:

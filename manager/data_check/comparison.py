@@ -12,16 +12,18 @@ from covey.derived.lost_data import backups_of
 from covey.derived.waits import data_wait_ns, service_wait_ns
 from covey.derived.wanted_volumes import Want, WantedVolumes
 from covey.model.binding_owners import owning_slot
+from covey.model.names import node_name
 from covey.model.node_names import NodeNames
 from covey.model.objects import Binding, Node, Revision, Service, Task, Volume
 from covey.model.services.timeline import has_lasted
 from covey.model.specs import FOREVER_NS, Mount, ServiceSpec
-from covey.model.states import TaskState, VolumeState
+from covey.model.states import NodeRole, TaskState, VolumeState
 from covey.model.updates.history import same_image
 from covey.model.updates.stable_revision import current_revision, stable_revision
 from covey.model.volume_sharing import most_replicas
 from covey.model.volumes import is_common, is_folder, volume_name
 from manager.store.draft import Draft
+from manager.store.lookup import get_cluster
 from manager.store.view import BY_NODE, BY_SERVICE, View
 from manager.volumes.homes import Indexed
 
@@ -123,11 +125,23 @@ def is_written(view: View, volume: Volume) -> bool:
 
 def may_be_lost(view: View, volume: Volume, binding: Binding | None, spec: ServiceSpec) -> bool:
     """Tell whether a service can do without a volume: its wait is limited, or a restored cluster awaits its backup."""
-    if volume.state is VolumeState.IN_DOUBT and backups_of(view, [volume]).series:
+    if _is_of_lost_cluster(view, volume) and backups_of(view, [volume]).series:
         return True
     indexed = Indexed(view)
     wait_ns = service_wait_ns(indexed, spec) if binding is None else data_wait_ns(indexed, binding, spec)
     return wait_ns != FOREVER_NS
+
+
+def _is_of_lost_cluster(view: View, volume: Volume) -> bool:
+    """The doubt ends without a word from the earlier node of the restoring host, which has the name of its manager."""
+    if volume.state is VolumeState.IN_DOUBT:
+        return True
+    home = view.get(Node, volume.home)
+    if home is None or home.role is NodeRole.MANAGER or not get_cluster(view).is_paused:
+        return False
+    return any(
+        each.role is NodeRole.MANAGER and node_name(each) == node_name(home) for each in view.all(Node)
+    )
 
 
 def volume_text(view: View, volume: Volume) -> str:

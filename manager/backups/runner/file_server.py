@@ -11,7 +11,7 @@ from covey.archives.entry import ArchivedKind, ArchiveEntry, shown
 from covey.backups.io.archive_parts import archive_of
 from covey.backups.io.backup_files import BackupFiles, not_saved
 from covey.backups.io.restic import Restic
-from covey.backups.saved_paths import backup_path, choose_for_path, shown_top
+from covey.backups.saved_paths import DUMP_PATH, backup_path, choose_for_path, shown_top
 from covey.backups.selection import ChosenBackup, dump_or_files
 from covey.model.backups import SeriesEntry, time_text
 from covey.v1 import backups_pb2 as pb
@@ -74,7 +74,7 @@ class BackupFileServer:
     ) -> AsyncIterator[pb.ReadBackupFilesResponse]:
         path, series = backup_path(request.path), await self._series(request.name)
         chosen, *below = choose_for_path(series, request.name, path, above=False)
-        if ":" not in request.name and chosen.series not in dump_or_files(series):
+        if path == DUMP_PATH and ":" not in request.name and chosen.series not in dump_or_files(series):
             yield pb.ReadBackupFilesResponse(progress=pb.BackupProgress(warning=_OLDER_DUMP))
         async with self._access.reading([chosen.series.name]):
             for step in (_announcement(chosen), *_omissions(chosen, below, path)):

@@ -45,7 +45,7 @@ from manager.backups.known_series import (
 from manager.backups.other_service import for_another_service, password_warnings
 from manager.backups.planner import record_removal, request_backups, request_cluster_backups
 from manager.backups.restore_plan import NodeHasData, plan_restore
-from manager.backups.restore_warnings import passed_over_warnings, torn_database_risks
+from manager.backups.restore_warnings import emptied_volume_risks, passed_over_warnings, torn_database_risks
 from manager.control.files.changes import check_unused, update_file
 from manager.control.lost_nodes import LostNode, find_lost_node, find_lost_service
 from manager.control.node_recovery import lost_switches, plan_recovery, wanted_series
@@ -254,7 +254,7 @@ class SeriesServer:
             return
         for warning in chosen[0].backup.warnings:
             yield pb.BackupProgress(warning=f"when this backup was made: {warning}")
-        risks = torn_database_risks(self._store, chosen)
+        risks = [*torn_database_risks(self._store, chosen), *emptied_volume_risks(found, chosen)]
         accepted = check_change(Draft(self._store), accepted=accepts_risk, code=risk_code, others=risks)
         for warning in (*accepted, *passed_over_warnings(chosen)):
             yield pb.BackupProgress(warning=warning)

@@ -15,11 +15,12 @@ from covey.model.objects import BackupSource, MountInspection
 from covey.model.specs import Mount, Retention
 from covey.model.states import MountKind
 from covey.parse.backup import backup_policy
-from covey.validation.backups import check_backup_change
+from covey.validation.backups import backup_risks, check_backup_change
+from manager.backups.coverage import coverage
 from manager.backups.other_service import for_another_service, password_warnings
 from manager.backups.planner import record_end, record_success, request_backups
 from manager.backups.restore_plan import plan_restore
-from manager.backups.restore_warnings import passed_over_warnings, torn_database_risks
+from manager.backups.restore_warnings import emptied_volume_risks, passed_over_warnings, torn_database_risks
 from tests.support.planners.backup_clusters import POSTGRES, BackupCluster
 from tests.support.planners.data_cluster import mount
 from tests.support.planners.problems import problems_of
@@ -72,7 +73,9 @@ def test_its_files_are_saved_if_the_dump_fails_or_is_incomplete() -> None:
     assert cluster.round(dump_error="no login") == ["dump", ("rows",)]
     assert (cluster.round(20), cluster.problems()) == ([], []), "that is no failure"
     assert cluster.round(warnings=("a file is not saved",)) == ["dump", ("rows",)]
+    assert not coverage(cluster.tables)[-1].is_dumped
     assert cluster.round() == ["dump"]
+    assert coverage(cluster.tables)[-1].is_dumped
 
 
 @pytest.mark.parametrize("named", ["", "postgres"])
@@ -130,6 +133,17 @@ def test_a_command_with_several_volumes_needs_dump_covers_unless_the_service_has
         with pytest.raises(InvalidArgument, match="add dump-covers=PATH"):
             check_backup_change(spec, had)
     check_backup_change(spec, spec)
+    by_default = replace(spec, backup=None)
+    for new, had in (
+        (by_default, None),
+        (by_default, replace(by_default, no_backup=True)),
+        (spec, by_default),
+    ):
+        with pytest.raises(InvalidArgument, match="add dump-covers=PATH"):
+            check_backup_change(new, had)
+    check_backup_change(by_default, by_default)
+    check_backup_change(replace(by_default, no_backup=True), None)
+    assert "the restore of its dump empties" in backup_risks(by_default)[0]
     check_backup_change(replace(spec, backup=backup_policy("@daily dump-covers=none")), before)
     cluster.update(cluster.id, lambda _: spec)
     assert set(cluster.round()) == {"dump", ("rows",), ("uploads",)}
@@ -183,6 +197,16 @@ def test_another_service_is_told_that_the_files_of_a_server_bring_its_passwords(
     plan = plan_restore(cluster.tables, taken, "", "", force=True, into="staging")
     assert "staging gets the passwords and settings of db" in password_warnings(cluster.tables, plan)[0]
     assert password_warnings(cluster.tables, plan._replace(original="")) == []
+
+
+def test_volumes_that_a_command_may_not_cover_are_found_and_not_emptied_unasked() -> None:
+    db, uploads = (Backup(each, 6, path=f"/{each}", consistent=True) for each in ("db", "uploads"))
+    found = [series("", "a+b", Backup("dump", 5)), series("rows", "a", db), series("up", "b", uploads)]
+    assert [e.backup.id for e in choose_for_path(found, "db", b"", above=True)] == ["db", "uploads", "dump"]
+    assert [e.backup.id for e in choose_for_path(found, "db", b"/uploads/a", above=False)] == ["uploads"]
+    (risk,) = emptied_volume_risks(found, choose_backups(found, ["db"]))
+    assert "db.1.dump.x together with their series: db.1.rows.x, db.1.up.x" in risk
+    assert emptied_volume_risks(found, choose_backups(found, ["db.1.dump.x", "db.1.up.x"])) == []
 
 
 def test_the_last_dump_can_be_copied_although_the_files_are_newer() -> None:

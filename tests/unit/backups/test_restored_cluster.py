@@ -10,6 +10,7 @@ from covey.model.reasons import TaskReason
 from covey.model.states import NodeState
 from manager.backups.planner import request_backups, stamp_attempt
 from manager.backups.restore_progress import note_loaded
+from manager.control.nodes import remove_node
 from manager.group.bootstrap.content import restored_content
 from manager.store.tables import Tables
 from tests.support.planners.backup_clusters import MINUTE_S, BackupCluster, backup_of
@@ -27,9 +28,9 @@ class RecoveredCluster(BackupCluster):
     def state(self) -> list:
         return backup_of(self)
 
-    def come_back(self, state: list, on: str) -> None:
+    def come_back(self, state: list, on: str, name: str = "") -> None:
         old = next(each for each in state if isinstance(each, Cluster))
-        content = restored_content(old, state, on, on, self.now_ns())
+        content = restored_content(old, state, on, name or on, self.now_ns())
         self.tables = Tables()
         self.write(lambda draft: [draft.put(each) for each in content.objects()])
         self.new_leader()
@@ -84,6 +85,25 @@ def test_a_task_waits_for_its_backup_and_its_series_goes_on(
     assert [(each.series.id, each.obstacle) for each in cluster.begun(MINUTE_S)] == [
         (cluster.old_series[0].id, "")
     ]
+
+
+@pytest.mark.parametrize("has_backup", [True, False])
+def test_the_earlier_node_of_the_restoring_host_is_removed_like_the_others(
+    cluster: RecoveredCluster, has_backup: bool
+) -> None:
+    id = cluster.deploy("db")
+    if has_backup:
+        cluster.back_up(id)
+        cluster.finish(*cluster.begun(MINUTE_S))
+    cluster.come_back(cluster.state(), "x", "a")
+    cluster.set_node("x", state=NodeState.READY)
+    cluster.describe("x", feature_level=FEATURE_LEVEL)
+    cluster.report_volumes("x")
+    for name in "bc":
+        cluster.remove_node(name)
+    cluster.run(2)
+    risks = cluster.risks_of(lambda: cluster.write(lambda draft: remove_node(draft, "a", force=True)))
+    assert bool(risks) != has_backup
 
 
 @EITHER_WAY
