@@ -1,5 +1,7 @@
 """In a restored cluster, no service with backups starts without its data until somebody says so."""
 
+from contextlib import nullcontext
+
 import pytest
 
 from covey.errors import FailedPrecondition
@@ -102,8 +104,8 @@ def test_the_earlier_node_of_the_restoring_host_is_removed_like_the_others(
     for name in "bc":
         cluster.remove_node(name)
     cluster.run(2)
-    risks = cluster.risks_of(lambda: cluster.write(lambda draft: remove_node(draft, "a", force=True)))
-    assert bool(risks) != has_backup
+    with nullcontext() if has_backup else pytest.raises(FailedPrecondition, match="is risky"):
+        cluster.risks_of(lambda: cluster.write(lambda draft: remove_node(draft, "a", force=True)))
 
 
 @EITHER_WAY
