@@ -11,6 +11,7 @@ from covey.backups.io.catalog import Catalog
 from covey.errors import FailedPrecondition
 from covey.model.backups import SeriesEntry
 from manager.backups.destination import destination_in, destination_secret, secret_data
+from manager.backups.shared_series import shared_series
 from manager.backups.sources import BackupItem
 from manager.store.store import Store
 
@@ -29,6 +30,7 @@ class DestinationAccess:
         self._readers = Counter[str]()
         self.attempts = dict[str, tuple[BackupItem | None, asyncio.Task[None]]]()  # a check has no item
         self.as_owner = asyncio.Lock()
+        self.restores = set[str]()  # the ids of those that this manager runs
 
     def catalog(self) -> Catalog:
         """Return the destination that the secret names now. Raises `FailedPrecondition` if there is none."""
@@ -39,8 +41,9 @@ class DestinationAccess:
         return self._catalog
 
     async def listed(self, names: Iterable[str]) -> list[SeriesEntry]:
-        """Read the series that these names mean, or all, with their backups."""
-        return await self.catalog().listed(list(names))
+        """Read the series that these names mean, or all, with their backups. Those of shared volumes count too."""
+        shared = {name: shared_series(self._store, name) for name in names}
+        return await self.catalog().listed(shared, shared=shared)
 
     def busy(self) -> dict[str, BackupItem | None]:
         """Return the series for which no attempt may begin, each with the item of its running attempt, or else None."""
@@ -49,6 +52,15 @@ class DestinationAccess:
     def is_read(self, name: str) -> bool:
         """Tell whether a command is `reading` a series, so that none of its backups may be removed."""
         return name in self._readers
+
+    @asynccontextmanager
+    async def restoring(self, id: str) -> AsyncIterator[None]:
+        """Run a restore in this block. After it, `BackupLoop` starts whatever is still stopped for it."""
+        self.restores.add(id)
+        try:
+            yield
+        finally:
+            self.restores.discard(id)
 
     @asynccontextmanager
     async def reading(self, names: Iterable[str]) -> AsyncIterator[None]:

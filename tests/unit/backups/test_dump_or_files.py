@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.backups.retention import expired
+from covey.backups.saved_paths import choose_for_path
 from covey.backups.selection import choose_backups
 from covey.backups.tags import backup_of, tags_of
 from covey.errors import InvalidArgument
@@ -14,10 +15,12 @@ from covey.model.objects import BackupSource, MountInspection
 from covey.model.specs import Mount, Retention
 from covey.model.states import MountKind
 from covey.parse.backup import backup_policy
-from covey.validation.backups import check_backup_change
+from covey.validation.backups import backup_risks, check_backup_change
+from manager.backups.coverage import coverage
+from manager.backups.other_service import for_another_service, password_warnings
 from manager.backups.planner import record_end, record_success, request_backups
-from manager.backups.restore_warnings import passed_over_warnings, torn_database_risks
-from manager.backups.sources import is_declared_database
+from manager.backups.restore_plan import plan_restore
+from manager.backups.restore_warnings import emptied_volume_risks, passed_over_warnings, torn_database_risks
 from tests.support.planners.backup_clusters import POSTGRES, BackupCluster
 from tests.support.planners.data_cluster import mount
 from tests.support.planners.problems import problems_of
@@ -70,7 +73,9 @@ def test_its_files_are_saved_if_the_dump_fails_or_is_incomplete() -> None:
     assert cluster.round(dump_error="no login") == ["dump", ("rows",)]
     assert (cluster.round(20), cluster.problems()) == ([], []), "that is no failure"
     assert cluster.round(warnings=("a file is not saved",)) == ["dump", ("rows",)]
+    assert not coverage(cluster.tables)[-1].is_dumped
     assert cluster.round() == ["dump"]
+    assert coverage(cluster.tables)[-1].is_dumped
 
 
 @pytest.mark.parametrize("named", ["", "postgres"])
@@ -95,20 +100,6 @@ def test_a_stopped_server_is_saved_as_files(named: str) -> None:
 def test_other_databases_are_saved_as_files(title: str, target: str, runs_server: bool) -> None:
     cluster = ServerCluster(replace(POSTGRES, target=target), title=title, runs_server=runs_server)
     assert cluster.round() == [("rows",)]
-
-
-def test_a_server_that_only_the_user_knows_is_copied_whole() -> None:
-    cluster = ServerCluster(mount("data"), title="", runs_server=False)
-    (attempt,) = cluster.begun(60)
-    assert not is_declared_database(cluster.tables, attempt.item)
-    cluster.update(
-        cluster.id,
-        lambda e: replace(
-            e, task=replace(e.task, placement=replace(e.task.placement, volume_sharing="exclusive"))
-        ),
-    )
-    cluster.run(8)
-    assert is_declared_database(cluster.tables, attempt.item)
 
 
 def test_the_dumps_of_a_folder_are_one_series_and_must_succeed() -> None:
@@ -142,6 +133,17 @@ def test_a_command_with_several_volumes_needs_dump_covers_unless_the_service_has
         with pytest.raises(InvalidArgument, match="add dump-covers=PATH"):
             check_backup_change(spec, had)
     check_backup_change(spec, spec)
+    by_default = replace(spec, backup=None)
+    for new, had in (
+        (by_default, None),
+        (by_default, replace(by_default, no_backup=True)),
+        (spec, by_default),
+    ):
+        with pytest.raises(InvalidArgument, match="add dump-covers=PATH"):
+            check_backup_change(new, had)
+    check_backup_change(by_default, by_default)
+    check_backup_change(replace(by_default, no_backup=True), None)
+    assert "the restore of its dump empties" in backup_risks(by_default)[0]
     check_backup_change(replace(spec, backup=backup_policy("@daily dump-covers=none")), before)
     cluster.update(cluster.id, lambda _: spec)
     assert set(cluster.round()) == {"dump", ("rows",), ("uploads",)}
@@ -169,6 +171,47 @@ def test_a_restore_takes_the_newer_of_dump_and_files() -> None:
     ]
     by_command = series("", "a+b", Backup("dump", 5))
     assert chosen(by_command, series("rows", "a", whole), series("uploads", "b", whole)) == ["dump"]
+
+
+def test_another_service_gets_an_incomplete_dump_rather_than_the_files_saved_for_it() -> None:
+    def taken(dump: Backup, *files: Backup, name: str = "db") -> list[str]:
+        found = for_another_service([series("", "a", dump), series("rows", "a", *files)], [name])
+        return [each.backup.id for each in choose_backups(found, [name])]
+
+    dump = Backup("dump", 5, database="postgres", warnings=("the settings of ALTER SYSTEM",))
+    files = Backup("files", 6, consistent=True)
+    assert taken(dump, replace(files, id="older", at_ns=4), files) == ["dump"]
+    assert taken(dump, files, name="db.1.rows.x") == taken(dump, files, name="db:files") == ["files"]
+    assert taken(replace(dump, warnings=()), files) == ["files"], "a later dump has failed"
+    assert taken(dump, files, replace(files, id="later", at_ns=7)) == ["later"]
+    assert taken(dump, replace(files, at_ns=86_400 * 10**9)) == ["files"]
+
+
+def test_another_service_is_told_that_the_files_of_a_server_bring_its_passwords() -> None:
+    cluster = ServerCluster(replace(POSTGRES, target="/var/lib/mysql"), title="MySQL")
+    cluster.round(consistent=True)
+    (known,) = cluster.series()
+    cluster.deploy("staging", "", replace(mount("other"), target="/var/lib/mysql"))
+    backup = Backup("0123abcd", path="/var/lib/mysql", consistent=True)
+    taken = choose_backups([SeriesEntry(known.id, known.source, backups=(backup,))], ["db"])
+    plan = plan_restore(cluster.tables, taken, "", "", force=True, into="staging")
+    assert "staging gets the passwords and settings of db" in password_warnings(cluster.tables, plan)[0]
+    assert password_warnings(cluster.tables, plan._replace(original="")) == []
+
+
+def test_volumes_that_a_command_may_not_cover_are_found_and_not_emptied_unasked() -> None:
+    db, uploads = (Backup(each, 6, path=f"/{each}", consistent=True) for each in ("db", "uploads"))
+    found = [series("", "a+b", Backup("dump", 5)), series("rows", "a", db), series("up", "b", uploads)]
+    assert [e.backup.id for e in choose_for_path(found, "db", b"", above=True)] == ["db", "uploads", "dump"]
+    assert [e.backup.id for e in choose_for_path(found, "db", b"/uploads/a", above=False)] == ["uploads"]
+    (risk,) = emptied_volume_risks(found, choose_backups(found, ["db"]))
+    assert "db.1.dump.x together with their series: db.1.rows.x, db.1.up.x" in risk
+    assert emptied_volume_risks(found, choose_backups(found, ["db.1.dump.x", "db.1.up.x"])) == []
+
+
+def test_the_last_dump_can_be_copied_although_the_files_are_newer() -> None:
+    both = [series("", "a", Backup("dump", 5)), series("rows", "a", Backup("files", 6, consistent=True))]
+    assert [each.backup.id for each in choose_for_path(both, "db", b"dump", above=False)] == ["dump"]
 
 
 def test_a_backup_that_lacks_a_database_is_passed_over_and_pushes_out_none() -> None:
