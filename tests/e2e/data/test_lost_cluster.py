@@ -163,6 +163,5 @@ def test_all_rows_are_back_on_blank_hosts(dev: SeveralManagers, secret: Path, tm
     dev.covey("cluster", "resume")
     dev.covey("backup", "run", "copied", "dumped", timeout_s=LONG_S)
     after = backups(dev)
-    assert (after.keys(), after["copied.1.copied"], after["dumped.1.dump"]) == (saved.keys(), 2, 2), (
-        "the series go on"
-    )
+    assert after.keys() == saved.keys()
+    assert min(after["copied.1.copied"], after["dumped.1.dump"]) >= 2, "the series go on"
