@@ -101,7 +101,12 @@ SECTIONS = {
         "[What a request costs](../explanation/routes.md#what-a-request-costs) explains these.",
     ),
     "test_image_speed.py": ("Images without a registry", ""),
-    "test_backup_speed.py": ("Scheduled backups", ""),
+    "test_backup_speed.py": (
+        "Scheduled backups",
+        "Each call of restic first derives a key, for about half a second of CPU time. A backup by hand takes six calls, "
+        "and a scheduled one five; the first of a series takes six more. `covey backup ls` takes one, and one for each "
+        "series.",
+    ),
     "test_standbys.py": ("Standby copies", ""),
     "test_switch_speed.py": ("Switches after a loss", ""),
     "test_usage_history.py": ("The usage history", ""),

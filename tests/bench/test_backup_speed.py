@@ -93,6 +93,14 @@ def test_small_volumes_are_saved(dev: DevCluster, destination: Path, table: Benc
         table.add("one call of restic", PLAIN, "s", timed(one_call, agent)[0])
 
 
+def like_a_child_of(agent: int) -> list[str]:
+    """Return the words that give a command the same share of a busy machine's processors as the agent's restic has."""
+    lines = (line.split(":", 2) for line in Path(f"/proc/{agent}/cgroup").read_text().splitlines())
+    groups = {controller: path for _, controllers, path in lines for controller in controllers.split(",")}
+    group = f"/cpu{groups['cpu']}" if "cpu" in groups else groups[""]
+    return ["sh", "-c", 'echo $$ > "$0" && exec nice "$@"', f"/sys/fs/cgroup{group}/cgroup.procs"]
+
+
 def fill(files: Path, per_folder: int) -> None:
     """Write the whole size: as small files in many folders, or without `per_folder` as three large ones."""
     for number in range(FOLDERS):
@@ -128,14 +136,15 @@ def test_a_large_volume_is_saved(
             if per_folder
             else "1 MB of one file is changed"
         )
-        + ". Covey's time is that of `covey backup run`, which also marks the backup as whole and checks the series."
+        + ". Covey's time is that of `covey backup run`, which also marks the backup as whole and checks the series. "
+        "`restic` alone runs in the same cgroup, and keeps its cache."
     )
     files = create(dev, service := f"large{per_folder}")
     name = dev.covey("backup", "run", service).partition(":")[0]
     (agent,) = members.processes_of_module(dev.paths, "w1", "agent")
     env = os.environ | {"RESTIC_REPOSITORY": str(tmp_path / "plain"), "RESTIC_PASSWORD": PASSWORD}
     assert plain_restic(tmp_path / "plain", "init").returncode == 0
-    plain = ["restic", "--quiet", f"--cache-dir={tmp_path}/cache", "backup", files]
+    plain = [*like_a_child_of(agent), "restic", "--quiet", f"--cache-dir={tmp_path}/cache", "backup", files]
     ways: dict[str, tuple[Path, Callable[[], object]]] = {
         COVEY: (destination / name, lambda: dev.covey("backup", "run", service, timeout_s=1800)),
         PLAIN: (tmp_path / "plain", lambda: subprocess.run(plain, env=env, check=True, timeout=1800)),
