@@ -193,3 +193,22 @@ def test_a_copy_of_an_sqlite_file_has_its_log_and_replaces_no_database(
             "backup", "cp", "--force", shop.name, path, f"{shop.name}:{target}"
         )
     shop.until_it_writes()
+
+
+@pytest.mark.campaign
+def test_after_a_fallback_to_files_staging_and_a_copy_still_get_the_dump(own: DevCluster) -> None:
+    shop = Shop(own, "postgres")
+    own.until("its dump", lambda: f"{shop.name}.1.dump." in own.covey("backup", "ls"))
+    own.covey(
+        "exec", shop.name, "psql", "-h127.0.0.1", "-Upostgres", "-c", "ALTER SYSTEM SET work_mem = '8MB'"
+    )
+    assert own.covey("backup", "run", shop.name, timeout_s=300).startswith(f"{shop.name}.1.{shop.name}.")
+    assert "CREATE TABLE public.orders" in own.covey("backup", "cp", shop.name, "dump", "-")
+    restored = own.covey("backup", "restore", shop.name, "--into", shop.check, "--force", timeout_s=600)
+    assert restored.startswith(f"{shop.name}.1.dump.")
+    assert (
+        own.covey("exec", shop.check, "psql", "-h127.0.0.1", "-Upostgres", "-Atc", "SHOW work_mem") == "4MB\n"
+    )
+    mounts = ("--mount=source=rows,target=/db", "--mount=source=files,target=/files")
+    refusal = own.refused("service", "create", "--name=two", *mounts, "--backup-command=cat /db/x", own.tools)
+    assert "add dump-covers=PATH" in refusal
