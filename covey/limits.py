@@ -142,6 +142,8 @@ problem_oom_shown_s = 3_600  # how long an OOM kill in a task that runs on is a 
 problem_root_expiry_days = 30  # the end of the root certificate is a problem this long before
 node_route_faults_chars_max = 1_024  # of the failing routes that a node reports; some 25 routes
 disk_slow_sync_ms = 1_000  # a disk is slow if several syncs in a row take this long
+disk_nearly_full_percent = 90  # from here on, a node's disk is nearly full
+disk_roomy_percent = 85  # and stays so until it is no fuller than this
 disk_free_bytes_min = 1024 * 1024  # a node's disk is full if the agent cannot take this much of it
 disk_free_again_bytes = 2 * 1024 * 1024  # and stays so until it can take this much
 image_store_reserved_bytes = 4 * 1024 * 1024  # on the disk with the images, to remove some when it is full
@@ -483,6 +485,7 @@ image_mirror_stall_s = 60.0  # the same for a mirror; then the next source is as
 image_unpack_timeout_s = (
     1800.0  # how long a pull may unpack layers, or wait for others that do, without downloading
 )
+image_check_period_s = 86_400  # how often the leader asks registries whether tags have newer images
 image_query_timeout_s = 30.0
 image_platforms_max = 64  # an image with more platforms is treated as suitable for all
 image_resolve_timeout_s = 10.0  # part of a request, which ends after `rpc_timeout_s`

@@ -257,6 +257,8 @@ class Cluster(Part, frozen=True):
     address_records: Annotated[AddressRecords | None, Option(since=8)] = None
     volumes_migrated: Annotated[bool, Option(since=9)] = False
     """The store has `Volume` and `Binding` objects. Until then, they are computed from older records."""
+    images_checked_ns: Annotated[int, Option(since=9)] = 0
+    """When the leader last asked registries for newer images."""
 
 
 class TunnelKey(Part, frozen=True):
@@ -657,6 +659,15 @@ class DataRewind(Part, frozen=True):
     dependents: tuple[Dependent, ...] = ()
 
 
+class NewerImage(Part, frozen=True):
+    """The tag `image` stood for `digest` while a service had the digest `instead_of`. It counts only while that is so."""
+
+    image: str = ""
+    instead_of: str = ""
+    digest: str = ""
+    found_at_ns: int = 0
+
+
 class Service(Part, frozen=True):
     """A service. What was last asked for is in its current revision; during a `trial`, the stable one serves.
 
@@ -719,6 +730,7 @@ class Service(Part, frozen=True):
     """Until this time, the load of a dump counts as under way. The leader renews it."""
     restart_owed_ns: Annotated[int, Option(since=8)] = 0
     """A restart for a dependency's older data waits for an obstacle to pass. It is for tasks from before this time."""
+    newer_image: Annotated[NewerImage | None, Option(since=9)] = None
 
 
 class Scaling(Part, frozen=True):

@@ -920,3 +920,5 @@ class ClusterSpec(Spec, frozen=True):
     """Whether the nodes' own VPN encrypts the overlay networks, and they may use nothing else. An update keeps it."""
     volume_backup: Annotated[BackupPolicy | None, Option(since=9, label="--volume-backup")] = None
     """The schedule of services without one. Without times: never. None: nobody has chosen, and an update keeps it."""
+    image_checks: Annotated[bool | None, Option(since=9, label="--image-checks")] = None
+    """Only with False does the leader not ask registries for newer images. An update with None keeps it."""

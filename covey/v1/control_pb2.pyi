@@ -753,10 +753,12 @@ class UpdateNodeResponse(_message.Message):
     def __init__(self, node: _Optional[_Union[_objects_pb2.Node, _Mapping]] = ..., warnings: _Optional[_Iterable[str]] = ..., risks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class PlanNodeUpdateRequest(_message.Message):
-    __slots__ = ("update",)
+    __slots__ = ("update", "moves")
     UPDATE_FIELD_NUMBER: _ClassVar[int]
+    MOVES_FIELD_NUMBER: _ClassVar[int]
     update: UpdateNodeRequest
-    def __init__(self, update: _Optional[_Union[UpdateNodeRequest, _Mapping]] = ...) -> None: ...
+    moves: _containers.RepeatedCompositeFieldContainer[PlannedMove]
+    def __init__(self, update: _Optional[_Union[UpdateNodeRequest, _Mapping]] = ..., moves: _Optional[_Iterable[_Union[PlannedMove, _Mapping]]] = ...) -> None: ...
 
 class PlanNodeUpdateResponse(_message.Message):
     __slots__ = ("services", "warnings", "risk_code")

@@ -170,7 +170,7 @@ class ReadDiskUsage(_message.Message):
     def __init__(self) -> None: ...
 
 class DiskUsage(_message.Message):
-    __slots__ = ("images", "images_in_use", "image_bytes", "image_reclaimable_bytes", "containers", "containers_running", "container_bytes", "volumes", "volumes_in_use", "volume_bytes", "volume_reclaimable_bytes", "log_bytes", "free_bytes", "disk_bytes", "task_bytes", "measured_volumes", "set_aside", "set_aside_bytes", "trash", "trash_bytes")
+    __slots__ = ("images", "images_in_use", "image_bytes", "image_reclaimable_bytes", "containers", "containers_running", "container_bytes", "volumes", "volumes_in_use", "volume_bytes", "volume_reclaimable_bytes", "log_bytes", "free_bytes", "disk_bytes", "task_bytes", "measured_volumes", "set_aside", "set_aside_bytes", "trash", "trash_bytes", "build_bytes")
     class TaskBytesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -198,6 +198,7 @@ class DiskUsage(_message.Message):
     SET_ASIDE_BYTES_FIELD_NUMBER: _ClassVar[int]
     TRASH_FIELD_NUMBER: _ClassVar[int]
     TRASH_BYTES_FIELD_NUMBER: _ClassVar[int]
+    BUILD_BYTES_FIELD_NUMBER: _ClassVar[int]
     images: int
     images_in_use: int
     image_bytes: int
@@ -218,4 +219,5 @@ class DiskUsage(_message.Message):
     set_aside_bytes: int
     trash: int
     trash_bytes: int
-    def __init__(self, images: _Optional[int] = ..., images_in_use: _Optional[int] = ..., image_bytes: _Optional[int] = ..., image_reclaimable_bytes: _Optional[int] = ..., containers: _Optional[int] = ..., containers_running: _Optional[int] = ..., container_bytes: _Optional[int] = ..., volumes: _Optional[int] = ..., volumes_in_use: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., volume_reclaimable_bytes: _Optional[int] = ..., log_bytes: _Optional[int] = ..., free_bytes: _Optional[int] = ..., disk_bytes: _Optional[int] = ..., task_bytes: _Optional[_Mapping[str, int]] = ..., measured_volumes: _Optional[_Iterable[_Union[_volumes_pb2.Volume, _Mapping]]] = ..., set_aside: _Optional[int] = ..., set_aside_bytes: _Optional[int] = ..., trash: _Optional[int] = ..., trash_bytes: _Optional[int] = ...) -> None: ...
+    build_bytes: int
+    def __init__(self, images: _Optional[int] = ..., images_in_use: _Optional[int] = ..., image_bytes: _Optional[int] = ..., image_reclaimable_bytes: _Optional[int] = ..., containers: _Optional[int] = ..., containers_running: _Optional[int] = ..., container_bytes: _Optional[int] = ..., volumes: _Optional[int] = ..., volumes_in_use: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., volume_reclaimable_bytes: _Optional[int] = ..., log_bytes: _Optional[int] = ..., free_bytes: _Optional[int] = ..., disk_bytes: _Optional[int] = ..., task_bytes: _Optional[_Mapping[str, int]] = ..., measured_volumes: _Optional[_Iterable[_Union[_volumes_pb2.Volume, _Mapping]]] = ..., set_aside: _Optional[int] = ..., set_aside_bytes: _Optional[int] = ..., trash: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., build_bytes: _Optional[int] = ...) -> None: ...

@@ -75,7 +75,7 @@ class TunnelTurn(_message.Message):
     def __init__(self, generation: _Optional[int] = ..., since_ns: _Optional[int] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("id", "meta", "spec", "epoch", "feature_level", "root_ca", "join_secrets", "tunnels", "client_certificates", "registry_logins", "root_rotation", "unlock_keys", "rebalance", "unheard_nodes", "backups", "is_paused", "managers_without_apprise", "awaited_backups", "dns_secret_id", "address_records", "volumes_migrated")
+    __slots__ = ("id", "meta", "spec", "epoch", "feature_level", "root_ca", "join_secrets", "tunnels", "client_certificates", "registry_logins", "root_rotation", "unlock_keys", "rebalance", "unheard_nodes", "backups", "is_paused", "managers_without_apprise", "awaited_backups", "dns_secret_id", "address_records", "images_checked_ns", "volumes_migrated")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -96,6 +96,7 @@ class Cluster(_message.Message):
     AWAITED_BACKUPS_FIELD_NUMBER: _ClassVar[int]
     DNS_SECRET_ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    IMAGES_CHECKED_NS_FIELD_NUMBER: _ClassVar[int]
     VOLUMES_MIGRATED_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
@@ -117,8 +118,9 @@ class Cluster(_message.Message):
     awaited_backups: _containers.RepeatedCompositeFieldContainer[AwaitedBackup]
     dns_secret_id: str
     address_records: AddressRecords
+    images_checked_ns: int
     volumes_migrated: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.ClusterSpec, _Mapping]] = ..., epoch: _Optional[int] = ..., feature_level: _Optional[int] = ..., root_ca: _Optional[_Union[RootCa, _Mapping]] = ..., join_secrets: _Optional[_Union[JoinSecrets, _Mapping]] = ..., tunnels: _Optional[_Union[TunnelTurn, _Mapping]] = ..., client_certificates: _Optional[_Iterable[_Union[ClientCertificate, _Mapping]]] = ..., registry_logins: _Optional[_Iterable[_Union[RegistryLogin, _Mapping]]] = ..., root_rotation: _Optional[_Union[RootRotation, _Mapping]] = ..., unlock_keys: _Optional[_Union[UnlockKeys, _Mapping]] = ..., rebalance: _Optional[_Union[RebalanceRun, _Mapping]] = ..., unheard_nodes: _Optional[_Iterable[str]] = ..., backups: _Optional[_Union[BackupSettings, _Mapping]] = ..., is_paused: _Optional[bool] = ..., managers_without_apprise: _Optional[_Iterable[str]] = ..., awaited_backups: _Optional[_Iterable[_Union[AwaitedBackup, _Mapping]]] = ..., dns_secret_id: _Optional[str] = ..., address_records: _Optional[_Union[AddressRecords, _Mapping]] = ..., volumes_migrated: _Optional[bool] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[_specs_pb2.ClusterSpec, _Mapping]] = ..., epoch: _Optional[int] = ..., feature_level: _Optional[int] = ..., root_ca: _Optional[_Union[RootCa, _Mapping]] = ..., join_secrets: _Optional[_Union[JoinSecrets, _Mapping]] = ..., tunnels: _Optional[_Union[TunnelTurn, _Mapping]] = ..., client_certificates: _Optional[_Iterable[_Union[ClientCertificate, _Mapping]]] = ..., registry_logins: _Optional[_Iterable[_Union[RegistryLogin, _Mapping]]] = ..., root_rotation: _Optional[_Union[RootRotation, _Mapping]] = ..., unlock_keys: _Optional[_Union[UnlockKeys, _Mapping]] = ..., rebalance: _Optional[_Union[RebalanceRun, _Mapping]] = ..., unheard_nodes: _Optional[_Iterable[str]] = ..., backups: _Optional[_Union[BackupSettings, _Mapping]] = ..., is_paused: _Optional[bool] = ..., managers_without_apprise: _Optional[_Iterable[str]] = ..., awaited_backups: _Optional[_Iterable[_Union[AwaitedBackup, _Mapping]]] = ..., dns_secret_id: _Optional[str] = ..., address_records: _Optional[_Union[AddressRecords, _Mapping]] = ..., images_checked_ns: _Optional[int] = ..., volumes_migrated: _Optional[bool] = ...) -> None: ...
 
 class AddressRecords(_message.Message):
     __slots__ = ("secret_id", "names", "addresses")
@@ -544,7 +546,7 @@ class Hold(_message.Message):
     def __init__(self, dependencies: _Optional[_Iterable[_Union[ChangedDependency, _Mapping]]] = ..., first_revision: _Optional[int] = ..., serving_revision_id: _Optional[str] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files", "error_watch", "lost_data", "known_warnings", "rewind", "restart_round", "skipped_rollback", "loading_until_ns", "restart_owed_ns")
+    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files", "error_watch", "lost_data", "known_warnings", "rewind", "restart_round", "skipped_rollback", "loading_until_ns", "restart_owed_ns", "newer_image")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -581,6 +583,7 @@ class Service(_message.Message):
     SKIPPED_ROLLBACK_FIELD_NUMBER: _ClassVar[int]
     LOADING_UNTIL_NS_FIELD_NUMBER: _ClassVar[int]
     RESTART_OWED_NS_FIELD_NUMBER: _ClassVar[int]
+    NEWER_IMAGE_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -617,7 +620,20 @@ class Service(_message.Message):
     skipped_rollback: SkippedRollback
     loading_until_ns: int
     restart_owed_ns: int
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ..., error_watch: _Optional[_Union[ErrorWatch, _Mapping]] = ..., lost_data: _Optional[_Iterable[_Union[LostData, _Mapping]]] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rewind: _Optional[_Union[DataRewind, _Mapping]] = ..., restart_round: _Optional[int] = ..., skipped_rollback: _Optional[_Union[SkippedRollback, _Mapping]] = ..., loading_until_ns: _Optional[int] = ..., restart_owed_ns: _Optional[int] = ...) -> None: ...
+    newer_image: NewerImage
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ..., error_watch: _Optional[_Union[ErrorWatch, _Mapping]] = ..., lost_data: _Optional[_Iterable[_Union[LostData, _Mapping]]] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rewind: _Optional[_Union[DataRewind, _Mapping]] = ..., restart_round: _Optional[int] = ..., skipped_rollback: _Optional[_Union[SkippedRollback, _Mapping]] = ..., loading_until_ns: _Optional[int] = ..., restart_owed_ns: _Optional[int] = ..., newer_image: _Optional[_Union[NewerImage, _Mapping]] = ...) -> None: ...
+
+class NewerImage(_message.Message):
+    __slots__ = ("image", "instead_of", "digest", "found_at_ns")
+    IMAGE_FIELD_NUMBER: _ClassVar[int]
+    INSTEAD_OF_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    FOUND_AT_NS_FIELD_NUMBER: _ClassVar[int]
+    image: str
+    instead_of: str
+    digest: str
+    found_at_ns: int
+    def __init__(self, image: _Optional[str] = ..., instead_of: _Optional[str] = ..., digest: _Optional[str] = ..., found_at_ns: _Optional[int] = ...) -> None: ...
 
 class SkippedRollback(_message.Message):
     __slots__ = ("revision_id", "at_ns", "reason")

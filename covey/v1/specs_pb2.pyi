@@ -787,7 +787,7 @@ class DataWait(_message.Message):
     def __init__(self, single_ns: _Optional[int] = ..., others_ns: _Optional[int] = ...) -> None: ...
 
 class ClusterSpec(_message.Message):
-    __slots__ = ("address_pools", "subnet_prefix_length", "vxlan_port", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "address_pools_ipv6", "data_wait", "autolock", "docker", "rebalance_after_ns", "routes", "closed_ingress", "new_node_routes_denied", "notify_secret", "notify_after_ns", "backup", "volume_backup", "encrypt_networks", "over_vpn", "refuse_risky_changes", "strict_confinement")
+    __slots__ = ("address_pools", "subnet_prefix_length", "vxlan_port", "task_history_per_slot", "heartbeat_period_ms", "node_certificate_ns", "tunnel_rotation_ns", "address_pools_ipv6", "data_wait", "autolock", "docker", "rebalance_after_ns", "routes", "closed_ingress", "new_node_routes_denied", "notify_secret", "notify_after_ns", "backup", "volume_backup", "encrypt_networks", "over_vpn", "refuse_risky_changes", "strict_confinement", "image_checks")
     ADDRESS_POOLS_FIELD_NUMBER: _ClassVar[int]
     SUBNET_PREFIX_LENGTH_FIELD_NUMBER: _ClassVar[int]
     VXLAN_PORT_FIELD_NUMBER: _ClassVar[int]
@@ -811,6 +811,7 @@ class ClusterSpec(_message.Message):
     OVER_VPN_FIELD_NUMBER: _ClassVar[int]
     REFUSE_RISKY_CHANGES_FIELD_NUMBER: _ClassVar[int]
     STRICT_CONFINEMENT_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_CHECKS_FIELD_NUMBER: _ClassVar[int]
     address_pools: _containers.RepeatedScalarFieldContainer[str]
     subnet_prefix_length: int
     vxlan_port: int
@@ -834,7 +835,8 @@ class ClusterSpec(_message.Message):
     over_vpn: bool
     refuse_risky_changes: bool
     strict_confinement: bool
-    def __init__(self, address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., address_pools_ipv6: _Optional[_Iterable[str]] = ..., data_wait: _Optional[_Union[DataWait, _Mapping]] = ..., autolock: _Optional[bool] = ..., docker: _Optional[_Union[DockerSettings, _Mapping]] = ..., rebalance_after_ns: _Optional[int] = ..., routes: _Optional[_Union[RouteSettings, _Mapping]] = ..., closed_ingress: _Optional[bool] = ..., new_node_routes_denied: _Optional[bool] = ..., notify_secret: _Optional[str] = ..., notify_after_ns: _Optional[int] = ..., backup: _Optional[_Union[BackupPolicy, _Mapping]] = ..., volume_backup: _Optional[_Union[BackupPolicy, _Mapping]] = ..., encrypt_networks: _Optional[bool] = ..., over_vpn: _Optional[bool] = ..., refuse_risky_changes: _Optional[bool] = ..., strict_confinement: _Optional[bool] = ...) -> None: ...
+    image_checks: bool
+    def __init__(self, address_pools: _Optional[_Iterable[str]] = ..., subnet_prefix_length: _Optional[int] = ..., vxlan_port: _Optional[int] = ..., task_history_per_slot: _Optional[int] = ..., heartbeat_period_ms: _Optional[int] = ..., node_certificate_ns: _Optional[int] = ..., tunnel_rotation_ns: _Optional[int] = ..., address_pools_ipv6: _Optional[_Iterable[str]] = ..., data_wait: _Optional[_Union[DataWait, _Mapping]] = ..., autolock: _Optional[bool] = ..., docker: _Optional[_Union[DockerSettings, _Mapping]] = ..., rebalance_after_ns: _Optional[int] = ..., routes: _Optional[_Union[RouteSettings, _Mapping]] = ..., closed_ingress: _Optional[bool] = ..., new_node_routes_denied: _Optional[bool] = ..., notify_secret: _Optional[str] = ..., notify_after_ns: _Optional[int] = ..., backup: _Optional[_Union[BackupPolicy, _Mapping]] = ..., volume_backup: _Optional[_Union[BackupPolicy, _Mapping]] = ..., encrypt_networks: _Optional[bool] = ..., over_vpn: _Optional[bool] = ..., refuse_risky_changes: _Optional[bool] = ..., strict_confinement: _Optional[bool] = ..., image_checks: _Optional[bool] = ...) -> None: ...
 
 class DockerSettings(_message.Message):
     __slots__ = ("labels", "raft")
