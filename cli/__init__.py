@@ -19,7 +19,8 @@ the source from which hosts build their package.
 
 `app` has the command tree, the exit codes, and the one place where errors become messages. Other packages add
 commands (such as `covey dev`) by entry points of the group `covey.commands`; nothing of them is imported here.
-`help_layout` and `option_headings` arrange the help, and `completion` answers the Tab key.
+`help_layout` and `option_headings` arrange the help, and `completion` answers the Tab key. `api_calls` runs the calls of
+a command, and `host_list` chooses one of several managers for it.
 
 Most of a command's time goes into imports. So groups import a command only when it runs (`lazy_group`), and large
 packages that few commands need, such as certificates, Docker's JSON or the progress display, are imported by the function

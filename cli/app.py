@@ -10,11 +10,12 @@ import click
 
 from covey.client.host import DEFAULT_HOST, Host
 from covey.errors import CoveyError, InvalidArgument, Unavailable
-from covey.io.collector import resume_collections
 from covey.version import VERSION
 
+from .api_calls import run as run
 from .completion import COMPLETION_VARIABLE
 from .docker_compat import normalized, with_own_names
+from .host_list import choosing_host, read_hosts
 from .lazy_group import LazyCommand, LazyGroup, imported, summaries
 from .plugins import find_plugin, installed_plugins, listed_plugins
 
@@ -133,12 +134,13 @@ class RootGroup(LazyGroup):
             args = [*args[1:], "--help"]
         if plugin := find_plugin(args):
             rest = args[1:] if isinstance(plugin, click.Group) else normalized(plugin, args[1:], "covey")
-            return args[0], plugin, rest
+            return args[0], choosing_host(ctx, plugin), rest
         args = with_own_names(args)
         if args == ["--help"]:
             click.echo(ctx.get_help())
             ctx.exit()
-        return super().resolve_command(ctx, args)
+        name, command, rest = super().resolve_command(ctx, args)
+        return name, command and choosing_host(ctx, command), rest
 
 
 def _user() -> str:
@@ -149,7 +151,7 @@ def _user() -> str:
 
 def _host(ctx: click.Context, param: click.Parameter, value: str) -> Host:
     try:
-        return replace(Host.parse(value), user=_user())
+        return replace(read_hosts(ctx, value), user=_user())
     except InvalidArgument as error:
         raise click.BadParameter(str(error), ctx, param) from error
 
@@ -171,30 +173,14 @@ def _host(ctx: click.Context, param: click.Parameter, value: str) -> Host:
     show_default=True,
     show_envvar=True,
     callback=_host,
-    help="Socket of the coveyd to connect to; for another machine, tcp://HOST or ssh://[USER@]HOST.",
+    help="Socket of the coveyd to connect to; for another machine, tcp://HOST or ssh://[USER@]HOST. "
+    "Of several managers, separated by commas, the first that answers is used.",
 )
 @click.version_option(VERSION, "-v", "--version", prog_name="covey", help="Show the version and exit.")
 @click.pass_context
 def covey(ctx: click.Context, host: Host) -> None:
     """Run containers as services on a cluster of hosts."""
     ctx.obj = host
-
-
-def run(work: Callable[[], Awaitable[T]]) -> T:
-    """Run the API calls of one command."""
-    import asyncio  # here, because help and shell completion do not need it
-
-    from covey.wire.channel import load_grpc
-
-    from .command_loop import CommandLoop
-
-    async def main() -> T:
-        return await work()
-
-    load_grpc()  # before any timeout runs
-    resume_collections()
-    with asyncio.Runner(loop_factory=CommandLoop) as runner:
-        return runner.run(main())
 
 
 class SomeFailedError(CoveyError):

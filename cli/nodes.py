@@ -15,6 +15,7 @@ from covey.model.objects import Node
 from covey.v1.node_calls_pb2 import NodeCallRequest
 
 from .app import print_error, print_warnings
+from .host_list import require_one_host
 
 of_nodes = click.option(
     "--node",
@@ -64,6 +65,7 @@ async def find_node(cluster: ClusterClient, host: Host, name: str) -> Node:
     """Find a node by id, id prefix or host name. `self` is the host that `covey` is connected to."""
     if name != "self":
         return await cluster.get_node(name)
+    require_one_host("the node `self` is the host that the command connects to")
     info = await node_info(host)
     if not info.node_id:
         raise FailedPrecondition("self: this host is not in a cluster")

@@ -1,0 +1,124 @@
+"""A `COVEY_HOST` with several managers: one is chosen just before a command runs, and the command stays with it."""
+
+import re
+from collections.abc import Sequence
+from copy import copy
+from dataclasses import replace
+from typing import Any
+
+import click
+
+from covey.client.host import Host
+from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, Refused, Unavailable
+
+from .api_calls import run
+
+ON_ONE_HOST = frozenset(
+    {"init", "join", "leave", "unlock", "node set-address", "system dial-stdio", "system install"}
+    | {"cluster recover", "cluster restore", "cluster set-store"}
+)
+"""The commands that act on the host itself, so that it must not depend on which one answers."""
+
+WITHOUT_MANAGER = frozenset({"completion", "compose config", "dev", "stack config"})
+
+_HOSTS = "covey.hosts"
+_SEPARATOR = re.compile(r",\s*(?=\w+://)")  # the path of a socket may have a comma
+
+
+def read_hosts(ctx: click.Context, text: str) -> Host:
+    """Read `COVEY_HOST`, and return its first host. If it has several, the context keeps them."""
+    parts = _SEPARATOR.split(text)
+    if wrong := next((each for each in parts if "," in each and not each.startswith("unix:")), None):
+        raise InvalidArgument(
+            f"COVEY_HOST: {wrong!r} is not a list of addresses; write it like ssh://root@m1,ssh://root@m2"
+        )
+    hosts = [Host.parse(each) for each in parts]
+    if hosts[1:]:
+        ctx.meta[_HOSTS] = hosts
+    return hosts[0]
+
+
+def require_one_host(what: str) -> None:
+    """Refuse `what` if the running command was given several hosts."""
+    ctx = click.get_current_context(silent=True)
+    if ctx is not None and (hosts := ctx.meta.get(_HOSTS)):
+        raise click.UsageError(
+            f"{what}, but COVEY_HOST names {len(hosts)} hosts; name one, as in `covey -H {_address(hosts[0])} ...`"
+        )
+
+
+def choosing_host(ctx: click.Context, command: click.Command) -> click.Command:
+    """Return a command that chooses its manager first. Its help and its usage errors need none."""
+    if _HOSTS not in ctx.meta:
+        return command
+
+    if isinstance(command, click.Group):
+        return _choosing_in_group(command)
+
+    def callback(*args: Any, **options: Any) -> Any:
+        _choose(click.get_current_context())
+        return command.callback(*args, **options) if command.callback else None
+
+    changed = copy(command)
+    changed.callback = callback
+    return changed
+
+
+def _choosing_in_group(group: click.Group) -> click.Group:
+    def resolve(ctx: click.Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
+        name, command, rest = group.resolve_command(ctx, args)
+        return name, command and choosing_host(ctx, command), rest
+
+    changed = copy(group)
+    changed.resolve_command = resolve  # type: ignore[method-assign]
+    return changed
+
+
+def _choose(ctx: click.Context) -> None:
+    name = _command_name(ctx)
+    if name in ON_ONE_HOST:
+        require_one_host(f"`covey {name}` acts on the host itself")
+    if WITHOUT_MANAGER.isdisjoint((name, name.partition(" ")[0])):
+        found = run(lambda: _first_answering(ctx.meta[_HOSTS]))
+        ctx.obj = replace(ctx.obj, daemon_socket=found.daemon_socket, remote=found.remote)
+
+
+def _command_name(ctx: click.Context) -> str:
+    return f"{_command_name(ctx.parent)} {ctx.command.name}".lstrip() if ctx.parent else ""
+
+
+async def _first_answering(hosts: Sequence[Host]) -> Host:
+    """Ask one after the other, since ssh may prompt. A manager without a quorum is taken only if none has one."""
+    passed_over, cut_off = list[str](), list[Host]()
+    for host in hosts:
+        try:
+            if await _has_quorum(host):
+                break
+            cut_off.append(host)
+            reason = "it has no quorum"
+        except CoveyError as error:
+            reason = " ".join(str(error).removeprefix(f"{_address(host)}: ").split())
+        passed_over.append(f"{_address(host)}: {reason}")
+    else:
+        if not cut_off:
+            raise Unavailable("\n  ".join(["no manager in COVEY_HOST answers:", *passed_over]))
+        host = cut_off[0]
+    if earlier := passed_over[: hosts.index(host)]:
+        click.echo(f"Note: using {_address(host)} instead of {', and of '.join(earlier)}", err=True)
+    return host
+
+
+async def _has_quorum(host: Host) -> bool:
+    from covey.client.cluster import connect  # here, because help and shell completion do not need it
+
+    async with connect(host) as cluster:
+        try:
+            return (await cluster.status()).has_quorum
+        except FailedPrecondition:
+            raise
+        except Refused:  # it answers, but not this question: the certificate of a pipeline may not ask it
+            return True
+
+
+def _address(host: Host) -> str:
+    return str(host.remote or f"unix://{host.daemon_socket}")
