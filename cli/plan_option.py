@@ -13,6 +13,7 @@ from covey.client.host import Host
 from covey.client.retry import retry_on_conflict
 from covey.client.views import NodePlan, Plan, ServiceDetail, StackStep
 from covey.model.specs import NodeSpec, ServiceSpec
+from covey.model.volume_moves import PlannedMove
 from covey.wording.hidden_values import HiddenValues, without_values
 from covey.wording.plan import describe_node_plan, only_a_plan, plan_text
 
@@ -85,15 +86,17 @@ def print_plan(plan: Plan, spec: ServiceSpec) -> None:
     echo(plan_text(plan, spec.name, spec.mode.kind))
 
 
-def print_node_plan(host: Host, name: str, changed: Callable[[NodeSpec], NodeSpec]) -> None:
-    """Print what a change of a node would do."""
+def print_node_plan(
+    host: Host, name: str, changed: Callable[[NodeSpec], NodeSpec], moves: Sequence[PlannedMove] = ()
+) -> None:
+    """Print what a change of a node would do, after these `moves` of volumes."""
 
     async def work() -> None:
         async with connect(host) as cluster:
 
             async def ask() -> NodePlan:
                 found = await find_node(cluster, host, name)
-                return await plan_node_update(cluster, found, changed(found.spec))
+                return await plan_node_update(cluster, found, changed(found.spec), moves)
 
             plan = await retry_on_conflict(ask)
         warnings, lines = describe_node_plan(plan)

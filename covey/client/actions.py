@@ -12,6 +12,7 @@ from covey.errors import FailedPrecondition
 from covey.model.objects import Node
 from covey.model.services.replicas import scale_spec
 from covey.model.specs import NodeSpec, ServiceSpec
+from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
 from covey.wire.codec import from_message, to_message
@@ -108,11 +109,15 @@ async def plan_stop_or_start(cluster: ClusterClient, detail: ServiceDetail, *, s
     return from_message(answer, Plan)
 
 
-async def plan_node_update(cluster: ClusterClient, node: Node, spec: NodeSpec) -> NodePlan:
-    """Return what `ClusterClient.update_node` would do to tasks."""
+async def plan_node_update(
+    cluster: ClusterClient, node: Node, spec: NodeSpec, moves: Sequence[PlannedMove] = ()
+) -> NodePlan:
+    """Return what `ClusterClient.update_node` would do to tasks, together with `moves` of volumes before it."""
     update = pb.UpdateNodeRequest(
         node_id=node.id, version=node.meta.version, spec=to_message(spec, specs_pb2.NodeSpec)
     )
-    request = pb.PlanNodeUpdateRequest(update=update)
+    request = pb.PlanNodeUpdateRequest(
+        update=update, moves=[to_message(each, pb.PlannedMove) for each in moves]
+    )
     answer = await retry_unavailable(lambda: cluster.channel.call(ControlService.plan_node_update, request))
     return from_message(answer, NodePlan)

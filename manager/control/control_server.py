@@ -15,6 +15,7 @@ from covey.model.names import listed
 from covey.model.objects import Node, NodeReboot, Task
 from covey.model.specs import ClusterSpec, NodeSpec
 from covey.model.states import NodeRole
+from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.validation import validate
@@ -24,7 +25,7 @@ from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.control import clusters, nodes, rebalancing
 from manager.control.dryrun.confirmations import check_confirmed
-from manager.control.dryrun.node_plan import plan_node_update
+from manager.control.dryrun.node_plan import after_moves, plan_node_update
 from manager.control.networks.network_server import GetAppliedVersions, NetworkServer
 from manager.control.paging import split_pages
 from manager.control.services.details import task_message
@@ -181,7 +182,8 @@ class ControlServer:
     async def _plan_node_update(
         self, request: pb.PlanNodeUpdateRequest, caller: Caller
     ) -> pb.PlanNodeUpdateResponse:
-        change = self._node_change(request.update)
+        moves = [from_message(each, PlannedMove) for each in request.moves]
+        change = after_moves(moves, self._node_change(request.update))
         rng, now_ns = Random(self._rng.getrandbits(64)), time.time_ns()  # noqa: S311  of ids that nobody keeps
         change(draft := Draft(self._store))
         risks, code = judge(draft, accepted=caller.accepts_risk, code=caller.risk_code, plan=True)

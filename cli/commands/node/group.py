@@ -329,18 +329,19 @@ def update(host: Host, /, name: str, detach: bool, move_volumes: bool, planned: 
 
     chosen = given_options(options)
     drains = chosen.get("availability") is Availability.DRAIN
-    if planned:
-        if move_volumes:
-            raise click.UsageError("--plan does not show what --move-volumes does; leave one of them out")
-        print_node_plan(host, name, lambda spec: update_node_spec(spec, chosen))
-        return
     moved = list[str]()
     if move_volumes:
-        from cli.drain.volumes import move_volumes_off
+        from cli.drain.volumes import move_volumes_off, print_moves_plan
 
         if not drains:
             raise click.UsageError("--move-volumes needs --availability drain")
+        if planned:
+            print_moves_plan(host, name, lambda spec: update_node_spec(spec, chosen))
+            return
         moved = move_volumes_off(host, name, lambda spec: update_node_spec(spec, chosen), detach=detach)
+    elif planned:
+        print_node_plan(host, name, lambda spec: update_node_spec(spec, chosen))
+        return
 
     async def work() -> None:
         async with connect(host) as cluster:

@@ -3,6 +3,8 @@
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
+from msgspec.structs import replace
+
 from covey import limits
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Service, Task
@@ -10,8 +12,11 @@ from covey.model.quantity import counted, duration_text
 from covey.model.services.members import drain_warning
 from covey.model.states import Availability
 from covey.model.updates.stable_revision import stable_revision
+from covey.model.volume_moves import PlannedMove
 from covey.v1 import control_pb2 as pb
 from covey.v1 import types_pb2
+from manager.control.volumes.move_plan import plan_moves
+from manager.control.volumes.moves import foresee_move
 from manager.orchestrator.drain import MOVES_CHECK_MS
 from manager.orchestrator.slots import is_live
 from manager.store.draft import Draft
@@ -21,6 +26,19 @@ from manager.store.view import BY_NODE, BY_SERVICE, View
 
 from .plan_report import INCOMPLETE, PlanReport
 from .simulation import Simulation
+
+
+def after_moves(moves: Sequence[PlannedMove], change: Callable[[Draft], Node]) -> Callable[[Draft], Node]:
+    """Return a change of a node that first writes what moves of volumes will have changed."""
+
+    def write(draft: Draft) -> Node:
+        for move in moves:
+            # Planned again, so that what has changed meanwhile is refused as the move itself would be.
+            for planned in plan_moves(draft, move.volumes, move.to_node_id, move.from_node_id):
+                foresee_move(draft, replace(planned, id="planned", leaves_node=move.leaves_node))
+        return change(draft)
+
+    return write
 
 
 def plan_node_update(

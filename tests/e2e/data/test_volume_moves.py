@@ -78,6 +78,22 @@ def test_a_move_is_undone_from_the_trash_and_a_removal_takes_only_the_old_copy(d
         assert (list(dev.spread("db")), (files(dev, node) / "rows").read_text()) == ([node], "second")
 
 
+def test_the_plan_of_a_drain_shows_the_move_that_then_happens(dev: DevCluster) -> None:
+    (files(dev, "w1") / "rows").write_bytes(bytes(2_000_000))
+    dev.create(
+        "db", "--mount", "source=moving,target=/data", "--constraint=node.role==worker", dev.tools, "idle"
+    )
+    drain, before = ("node", "update", "--availability", "drain", "--move-volumes", "w1"), dev.running("db")
+    plan = dev.covey(*drain, "--plan")
+    print(plan)
+    assert "volume moving to w2: 2" in plan
+    assert "the tasks of db that use the data are stopped" in plan
+    assert "on w2" in plan.partition("Service db:")[2]
+    assert (counting(dev), dev.running("db")) == (["w1"], before)
+    dev.covey(*drain)
+    assert (counting(dev), list(dev.spread("db"))) == (["w2"], ["w2"])
+
+
 def test_a_removal_says_if_its_node_has_too_many_volumes_to_report_it(
     dev: DevCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -1,5 +1,6 @@
 """What the plan for a change of a node says, and that it is what then happens."""
 
+from collections.abc import Sequence
 from itertools import chain
 from random import Random
 
@@ -12,12 +13,15 @@ from covey.errors import Conflict
 from covey.model.objects import Node
 from covey.model.specs import ContainerSpec, Placement, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import Availability, ServiceModeKind, TaskState
+from covey.model.volume_moves import PlannedMove
 from covey.wire.codec import from_message
 from covey.wording.plan import node_plan_lines, node_plan_warnings
-from manager.control.dryrun.node_plan import plan_node_update
+from manager.control.dryrun.node_plan import after_moves, plan_node_update
 from manager.control.nodes import update_node
+from manager.control.volumes.move_plan import plan_drain
 from manager.store.tables import Tables
 from tests.support.planners.data_cluster import DataCluster
+from tests.support.planners.moving_cluster import MovingCluster
 from tests.support.planners.planner_cluster import PlannerCluster
 
 TASK = TaskSpec(ContainerSpec(image="web:1"))
@@ -36,13 +40,19 @@ def running(*specs: ServiceSpec) -> PlannerCluster:
     return cluster
 
 
-def plan_of(cluster: PlannerCluster, name: str, availability: Availability, behind: int = 0) -> NodePlan:
+def plan_of(
+    cluster: PlannerCluster,
+    name: str,
+    availability: Availability,
+    behind: int = 0,
+    moves: Sequence[PlannedMove] = (),
+) -> NodePlan:
     node = cluster.tables.get(Node, name)
     spec = replace(node.spec, availability=availability)
     objects = chain.from_iterable(rows.values() for rows in cluster.tables.objects().values())
     answer = plan_node_update(
         Tables(cluster.tables.index, objects),
-        lambda draft: update_node(draft, name, node.meta.version - behind, spec),
+        after_moves(moves, lambda draft: update_node(draft, name, node.meta.version - behind, spec)),
         Random(1),
         cluster.now_ns(),
         lambda: False,
@@ -123,3 +133,19 @@ def test_the_digest_tells_which_services_stop_but_not_which_tasks_or_where_they_
     cluster.create(PINNED)
     cluster.run(2)
     assert plan_digest(plan_of(cluster, "a", Availability.DRAIN)) != shown
+
+
+def test_with_moves_of_volumes_tasks_follow_their_data_and_no_harm_is_foreseen() -> None:
+    cluster = MovingCluster()
+    db = cluster.deploy_on_c()
+    assert any("db" in each for each in node_plan_warnings(plan_of(cluster, "c", Availability.DRAIN)))
+    (move,) = plan_drain(cluster.tables, "c", {})
+    plan = plan_of(cluster, "c", Availability.DRAIN, moves=[move])
+    assert [each for each in steps(plan) if each[0] == "db"] == [
+        ("db", "CREATE", move.to_node_id),
+        ("db", "STOP", "c"),
+    ]
+    assert [each.tasks.warnings for each in plan.services if each.name == "db"] == [()]
+    assert cluster.where(db) == ["c"]
+    cluster.complete(cluster.begin_planned(move))
+    assert cluster.where(db) == [move.to_node_id]
