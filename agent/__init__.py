@@ -20,7 +20,7 @@ The packages are layers, and each imports only those below it (`pyproject.toml` 
     health_ports                answers for load balancers outside the cluster
     volumes                     volumes, their snapshots and standbys, and the trash
 
-`disk_watcher.py`, `mount_watcher.py` and `device_watcher.py` probe the host.
+`disk_watcher.py`, `mount_watcher.py` and `device_watcher.py` probe the host. `disk_space.py` says what fills a disk.
 `condition_reporter.py` tells the managers what is wrong
 with the node. `usage_sampler.py` measures tasks for the autoscaler, and `starvation_watcher.py` finds OOM kills and
 CPU throttling. `reporters.py` starts all these. `mounts.py` and `open_in_root.py` serve both the runtime and volumes.

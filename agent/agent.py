@@ -18,6 +18,7 @@ from agent.audit.auditor import Auditor
 from agent.audit.known_tasks import KnownTasks, container_processes, known_tasks
 from agent.calls.call_answerer import CallAnswerer
 from agent.calls.container_observer import ContainerObserver
+from agent.calls.disk_usage import find_disk_users
 from agent.calls.kept_collector import KeptCollector
 from agent.calls.node_events import NodeEvents
 from agent.calls.node_parts import NodeParts
@@ -154,6 +155,8 @@ class Agent:
             trash = self._parts.runtime.trash
             self._spawn(self.collector.run(self.session.rng, trash.collect), "collection of images")
             self._spawn(trash.run(), "trash")
+            if disks := self._parts.disks:
+                self._spawn(disks.survey(lambda: find_disk_users(self._node_parts)), "users of disks")
             if self._parts.standbys:
                 self._spawn(self._parts.standbys.run(), "space of snapshots")
             if self._cluster_blobs:
@@ -197,6 +200,7 @@ class Agent:
             proxy=parts.proxy,
             standbys=parts.standbys,
             history=parts.history,
+            state=parts.disks.state if parts.disks else None,
             start_holds=self._action_runner.start_holds,
         )
 

@@ -3,6 +3,8 @@
 Free space alone does not tell: a quota may be used up, the disk may be read-only or failing, and some blocks are only for
 root. A disk whose syncs take long is a condition without an effect: tasks work on it, and so may all other disks be.
 
+A disk that is nearly full has a condition without an effect too. While one lacks space, what takes it is measured.
+
 On Btrfs each sync writes some 70 kB. So the volumes' Btrfs is hardly tried while it is at rest, as with idle standbys.
 """
 
@@ -11,13 +13,20 @@ On Btrfs each sync writes some 70 kB. So the volumes' Btrfs is hardly tried whil
 import asyncio
 import errno
 import itertools
+import logging
 import os
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 
+from msgspec.structs import replace
+
+from agent.disk_space import DiskFill, DiskSurvey, DiskUser, is_nearly_full
+from agent.volumes.io.disk_room import disk_of
 from agent.volumes.io.subvolumes import written_and_pending
 from covey import limits
+from covey.errors import CoveyError
 from covey.io.clock import now_ms
 from covey.io.files import free_bytes, try_writing
 from covey.io.host_mounts import HostMounts
@@ -25,7 +34,7 @@ from covey.io.waiting import aligned_s
 from covey.model.nodes import conditions
 from covey.model.nodes.conditions import EFFECT_EXCLUDE, EFFECT_RANK_LAST
 from covey.model.objects import NodeCondition
-from covey.model.quantity import duration_text
+from covey.model.quantity import data_size, duration_text
 
 DISK_CHECK_S = 2.0
 DISK_CHECKS_PER_SYNC = 3  # only an fsync shows I/O errors, but it wears the disk
@@ -35,14 +44,16 @@ HANGING_SYNC_MS = 15_000  # one that takes this long is enough, and counts befor
 REST_MS = 600_000  # a Btrfs at rest is tried so often
 REST_BYTES = 2_000_000  # it is not at rest once so much was written since the last try, or less is free
 IMAGE_MISFIT_S = 600.0  # how long a node is ranked last after an image did not fit, unless space is freed
+SURVEY_PAUSE_S = 5.0  # at least, between two measurements of what takes the space
+SURVEY_PAUSE_FACTOR = 20  # and so many times as long as the last one took
+SURVEY_AGE_MAX_S = 600.0  # images and volumes also fall out of use while the free space stays the same
+
+log = logging.getLogger(__name__)
 
 _FULL = {
     errno.ENOSPC: "no space left on the disk of {}",
     errno.EDQUOT: "the disk quota for {} is used up",
 }
-_FREE_SOME = (
-    "see `covey system df`, and free space with `covey service rm SERVICE` or `covey system prune -a`"
-)
 _REPAIR = "read `dmesg` on that host; repair or replace the disk, or make it writable"
 
 
@@ -122,6 +133,7 @@ class DiskWatcher:
             state / "images": EFFECT_RANK_LAST,
             state / "volumes": EFFECT_RANK_LAST,
         }
+        self.state = state
         self._images, self._log = state / "images", state / "manager" / "log.db"
         self._syncs = {directory: SlowSyncs() for directory in (*self._effects, self._log.parent)}
         self._volumes = state / "volumes"
@@ -130,6 +142,8 @@ class DiskWatcher:
         self._misfit: tuple[float, int] | None = None  # when an image did not fit, and what was free then
         self._failing: frozenset[Path] = frozenset()
         self._conditions: tuple[NodeCondition, ...] = ()
+        self._short = dict[int, DiskFill]()  # the disks that lack space, by device
+        self._surveys = dict[int, DiskSurvey]()  # of those; the texts change only with these
 
     def conditions(self) -> tuple[NodeCondition, ...]:
         """What the last check has found, and the first disk that is slow."""
@@ -141,6 +155,34 @@ class DiskWatcher:
         for number in itertools.count():
             await asyncio.to_thread(self.check, sync=number % DISK_CHECKS_PER_SYNC == 0)
             await asyncio.sleep(aligned_s(DISK_CHECK_S))
+
+    async def survey(self, find_users: Callable[[], Awaitable[Sequence[DiskUser]]]) -> None:
+        """Measure what takes the space of the disks that lack it, whenever that has changed, until cancelled."""
+        measured_s = 0.0
+        while True:
+            await asyncio.sleep(aligned_s(DISK_CHECK_S))
+            begun_s = time.monotonic()
+            if self._short and (self._needs_survey() or begun_s - measured_s >= SURVEY_AGE_MAX_S):
+                try:
+                    await asyncio.to_thread(self.note_users, await find_users())
+                except (CoveyError, OSError) as error:
+                    log.warning("cannot measure what takes the space of the disk: %s", error)
+                measured_s = time.monotonic()
+                pause_s = (measured_s - begun_s) * SURVEY_PAUSE_FACTOR
+                await asyncio.sleep(min(max(SURVEY_PAUSE_S, pause_s), SURVEY_AGE_MAX_S))
+
+    def _needs_survey(self) -> bool:
+        surveys = ((self._surveys.get(device), fill) for device, fill in self._short.items())
+        return any(each is None or each.users is None or each.is_outdated(fill) for each, fill in surveys)
+
+    def note_users(self, users: Sequence[DiskUser]) -> None:
+        """Take what was just measured, for the next check. It blocks."""
+        devices = {path: disk_of(path) for path in {each.path for each in users}}
+        for device, fill in _fills(self._syncs).items():
+            if device in self._short:
+                self._surveys[device] = DiskSurvey(
+                    fill, [each for each in users if devices[each.path] == device]
+                )
 
     def note_image_did_not_fit(self) -> None:
         """Take note that a pull has found the disk full. It leaves nothing behind, so no check would see that."""
@@ -159,17 +201,44 @@ class DiskWatcher:
         for directory in directories:
             if (low := self._low(directory)) is not None:
                 found.setdefault(_device(directory), low)
-        listed = list(found.values())
+        self._add_nearly_full(found, [*directories, self._log.parent])
+        listed = [self._explained(each, device) for device, each in found.items()]
         if not any(each.effect == EFFECT_EXCLUDE for each in listed) and (cause := self._database_error()):
             listed.append(NodeCondition(conditions.DISK_UNWRITABLE, cause, _REPAIR, effect=EFFECT_EXCLUDE))
         if (error := errors.get(self._log.parent)) is not None:
-            listed.append(_log_failed(self._log, error))
+            listed.append(self._explained(_log_failed(self._log, error), _device(self._log.parent)))
         if missing:
             cause = "tasks with volumes wait for a disk"
             listed.append(
                 NodeCondition(conditions.DISK_UNMOUNTED, cause, missing[1], effect=EFFECT_RANK_LAST)
             )
         self._conditions = tuple(listed)
+
+    def _add_nearly_full(self, found: dict[int, NodeCondition], directories: Sequence[Path]) -> None:
+        """Add the disks that are nearly full and have nothing worse, and note all that lack space."""
+        short = dict[int, DiskFill]()
+        places = {_device(each): each for each in reversed(directories)}
+        for device, fill in _fills(directories).items():
+            if is_nearly_full(fill, was=device in self._short) and device not in found:
+                then = self._surveys.setdefault(device, DiskSurvey(fill)).fill
+                place = places.get(device, directories[0])
+                cause = f"the disk of {place} is {then.percent} % full, with {data_size(then.free)} free"
+                found[device] = NodeCondition(conditions.DISK_NEARLY_FULL, cause)
+            if device in found and found[device].kind in conditions.LACKING_SPACE:
+                short[device] = fill
+        self._short, self._surveys = short, {d: each for d, each in dict(self._surveys).items() if d in short}
+
+    def _explained(self, condition: NodeCondition, device: int) -> NodeCondition:
+        """Give a condition about space, which has no remedy yet, what was measured on its disk."""
+        if condition.remedy:
+            return condition
+        survey = self._surveys.get(device, DiskSurvey(DiskFill()))
+        cause = condition.cause
+        if condition.kind != conditions.LOG_DISK_FULL:  # the other condition of that disk says it
+            cause = survey.with_largest(cause)
+        is_early = condition.kind == conditions.DISK_NEARLY_FULL
+        end = f". This ends at {limits.disk_roomy_percent} %" if is_early else ""
+        return replace(condition, cause=cause, remedy=survey.remedy() + end)
 
     def _try_all(self, directories: list[Path], sync: bool) -> Iterator[tuple[Path, OSError]]:
         synced = set[int]()
@@ -205,7 +274,7 @@ class DiskWatcher:
             cause = f"an image did not fit on the disk of {directory}"
         else:
             return None
-        return NodeCondition(conditions.DISK_LOW, cause, _FREE_SOME, effect=EFFECT_RANK_LAST)
+        return NodeCondition(conditions.DISK_LOW, cause, effect=EFFECT_RANK_LAST)
 
     def _image_would_not_fit(self, free: int) -> bool:
         if (misfit := self._misfit) is None:
@@ -221,7 +290,7 @@ def _failed(directory: Path, error: OSError, effect: str) -> NodeCondition:
         cause = f"cannot write to {directory}: {os.strerror(error.errno or errno.EIO)}"
         return NodeCondition(conditions.DISK_UNWRITABLE, cause, _REPAIR, effect=effect)
     cause = "no inodes left on the disk of {}" if _has_no_inodes(directory) else _FULL[error.errno]
-    return NodeCondition(conditions.DISK_FULL, cause.format(directory), _FREE_SOME, effect=effect)
+    return NodeCondition(conditions.DISK_FULL, cause.format(directory), effect=effect)
 
 
 def _slow(directory: Path) -> NodeCondition:
@@ -236,7 +305,17 @@ def _log_failed(path: Path, error: OSError) -> NodeCondition:
     if error.errno not in _FULL:
         return _failed(path.parent, error, "")
     cause = f"no space left for {path}: the manager has only the space that it has reserved"
-    return NodeCondition(conditions.LOG_DISK_FULL, cause, _FREE_SOME)
+    return NodeCondition(conditions.LOG_DISK_FULL, cause)
+
+
+def _fills(directories: Iterable[Path]) -> dict[int, DiskFill]:
+    fills = dict[int, DiskFill]()
+    for directory in directories:
+        with suppress(OSError):  # it does not exist yet, or writing to it has failed too
+            disk = os.statvfs(directory)
+            used = (disk.f_blocks - disk.f_bfree) * disk.f_frsize
+            fills[_device(directory)] = DiskFill(used, disk.f_bavail * disk.f_frsize)
+    return fills
 
 
 def _device(directory: Path) -> int:

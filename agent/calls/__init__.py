@@ -9,6 +9,7 @@ A call is a stream each way (`proto/covey/v1/node_calls.proto`). It comes by the
 * `operations`: all operations, by the name of their field in `NodeCallRequest`. Each `*_operations` has those of one
   subject: `archive` (`cp`), `exec`, `usage` (`stats`), `port` (`port-forward`), `start` (`compose watch`),
   `volume`, `standby`, `image`, `blob` and `tunnel`.
+* `disk_usage` measures what takes space, for `system df` and for the conditions of disks.
 * `dumps` makes and loads dumps, after `first_start` if a command does it. `folder_copy` copies a folder into a volume.
 
 To add one: a message in the protos, and an asynchronous generator that takes a `ReceivedCall` and yields responses. It

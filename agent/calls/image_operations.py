@@ -7,13 +7,12 @@ import logging
 import time
 from collections import Counter
 from collections.abc import AsyncGenerator, Collection, Iterable, Mapping, Sequence
-from pathlib import Path
 
 import msgspec
 
 from agent.audit.known_tasks import images_of
 from agent.images.cluster_blobs import ClusterBlobs
-from agent.images.collection import all_layers, count_unused, users_by_image
+from agent.images.collection import all_layers, users_by_image
 from agent.images.images import ImageLayer, PresentImage, StoreContents
 from agent.images.selection import (
     FoundImage,
@@ -24,24 +23,19 @@ from agent.images.selection import (
     other_names,
     registry_digests,
 )
-from agent.runtime.runtime import ContainerState
-from covey import limits
 from covey.errors import FailedPrecondition, NotFound
 from covey.io import call_errors
-from covey.io.process import require_program, run
 from covey.model.images.reference import parse
 from covey.model.names import listed
 from covey.model.specs import RegistryAuth
-from covey.v1.images_pb2 import BlobList, DiskUsage, Image, ImageList, PullProgress
+from covey.v1.images_pb2 import BlobList, Image, ImageList, PullProgress
 from covey.v1.node_calls_pb2 import NodeCallResponse
-from covey.v1.volumes_pb2 import Removed, Volume
+from covey.v1.volumes_pb2 import Removed
 from covey.wire.codec import from_message
 
+from .disk_usage import measure
 from .node_parts import NodeParts
 from .received_call import Operations, ReceivedCall
-from .usage_operations import fullest_disk
-from .volume_operations import measure_volumes
-from .volume_users import kept_volumes, volume_users
 
 IMAGE_CONFIGURATIONS_KEPT = 1_000  # in memory, for lists
 IMAGE_PULL_PROGRESS_S = 2.0  # how often somebody who pulls an image hears that this goes on
@@ -246,61 +240,3 @@ class ImageOperations:
 
 def _removed_names(images: Iterable[PresentImage]) -> list[str]:
     return [name for image in images for name in (*image.names, f"sha256:{image.id}")]
-
-
-async def measure(node: NodeParts) -> DiskUsage:
-    """Measure all of it. A program of its own reads the files, so that this takes no time from the agent."""
-    contents = await node.collector.look()
-    used = await node.collector.used(contents)
-    unused = count_unused(contents, used)
-    containers = await node.runtime.list()
-    volumes = [each.name for each in await node.runtime.volumes.list()]
-    (volume_sizes, aside), trash = await asyncio.gather(
-        measure_volumes(node.runtime.volumes, volumes), node.runtime.trash.list(sizes=True)
-    )
-    users = await volume_users(node)
-    in_use = {*users, *kept_volumes(node, volumes)}
-    folders = [node.runtime.log_path(each.id).parent for each in containers]
-    logs = await asyncio.to_thread(lambda: [log for folder in folders for log in folder.glob("log*")])
-    sizes = await _sizes([*(folder / "upper" for folder in folders), *logs])
-    disk = await asyncio.to_thread(fullest_disk, node.collector.directory)
-    blobs = await asyncio.to_thread(node.blobs.list) if node.blobs else ()
-    by_folder = Counter[Path]()
-    for path, size in sizes.items():
-        by_folder[path.parent] += size
-    return DiskUsage(
-        images=len(contents.images),
-        images_in_use=len(used),
-        image_bytes=sum(layer.bytes for layer in all_layers(contents)) + sum(blob.size for blob in blobs),
-        image_reclaimable_bytes=unused.bytes,
-        containers=len(containers),
-        containers_running=sum(each.state is ContainerState.RUNNING for each in containers),
-        container_bytes=sum(sizes.get(folder / "upper", 0) for folder in folders),
-        volumes=len(volumes),
-        volumes_in_use=sum(each in in_use for each in volumes),
-        volume_bytes=sum(volume_sizes.values()),
-        volume_reclaimable_bytes=sum(size for each, size in volume_sizes.items() if each not in in_use),
-        set_aside=len(aside),
-        set_aside_bytes=sum(max(each.bytes, 0) for each in aside),
-        trash=len(trash),
-        trash_bytes=sum(max(each.bytes, 0) for each in trash),
-        log_bytes=sum(sizes.get(each, 0) for each in logs),
-        free_bytes=disk.free,
-        disk_bytes=disk.total,
-        task_bytes={each.id: by_folder[folder] for each, folder in zip(containers, folders, strict=True)},
-        measured_volumes=[
-            Volume(name=name, bytes=size, users=users.get(name, ())) for name, size in volume_sizes.items()
-        ],
-    )
-
-
-async def _sizes(paths: Iterable[Path]) -> Mapping[Path, int]:
-    """Return the space that each path takes. What is gone meanwhile is left out, and so are other file systems."""
-    wanted = [str(path) for path in paths]
-    if not wanted:
-        return {}
-    program = require_program("du", "coreutils")
-    command = [program, "-s", "-x", "--block-size=1", "--", *wanted]
-    done = await run(command, timeout_s=limits.disk_usage_timeout_s)
-    lines = (line.partition("\t") for line in done.stdout.decode(errors="surrogateescape").splitlines())
-    return {Path(path): int(size) for size, _, path in lines if size.isdigit()}

@@ -4,6 +4,7 @@
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from agent.history.recorder import HistoryRecorder
 from agent.images.blobs import BlobStore
@@ -53,6 +54,7 @@ class NodeParts:
     proxy: Proxy | None = None
     standbys: Standbys | None = None
     history: HistoryRecorder | None = None
+    state: Path | None = None
     start_holds: StartHolds = field(default_factory=StartHolds)
 
     def owner_of(self, task_id: str) -> str:

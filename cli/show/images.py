@@ -10,8 +10,8 @@ from covey.client.image_lists import as_node_image
 from covey.docker_json.images import DockerImage, image_details
 from covey.gotemplate import Fields
 from covey.images.node_names import familiar_name, repo_digests
-from covey.model.cluster_images import ListedImage
-from covey.model.quantity import data_size
+from covey.model.cluster_images import ListedImage, own_bytes, removal_command
+from covey.model.quantity import counted, data_size
 from covey.v1.images_pb2 import DiskUsage, Image
 from covey.wording import text
 from covey.wording.text import date
@@ -187,6 +187,19 @@ def image_text(each: ShownImage) -> str:
     return "\n".join(f"{title + ':':<10}{value}" for title, value in lines if value)
 
 
+def unused_image_notes(kept: Sequence[ListedImage]) -> list[str]:
+    """Say which of the cluster's images no service uses and no prune removes."""
+    unused = [e.image for e in kept if not e.services and (e.image.names or e.image.nameless)]
+    if not unused:
+        return []
+    unused.sort(key=lambda each: (each.meta.created_at_ns, each.id))
+    size = data_size(own_bytes(unused, (each.image for each in kept)))
+    return [
+        f"the cluster keeps {counted(len(unused), 'image')} that no service uses ({size} on each node that stores "
+        f"them). No prune removes them, as they may be the only copies. To remove them:\n  {removal_command(unused)}"
+    ]
+
+
 def usage_entry(name: str, usage: DiskUsage) -> dict[str, Any]:
     """Return a node's use of its disk for JSON: the sums, without single tasks and volumes."""
     sums = (each.name for each in usage.DESCRIPTOR.fields if each.message_type is None)
@@ -200,6 +213,7 @@ def usage_fields(name: str, usage: DiskUsage) -> list[Fields]:
         ("Containers", usage.containers, usage.containers_running, usage.container_bytes, 0),
         ("Volumes", usage.volumes, usage.volumes_in_use, usage.volume_bytes, usage.volume_reclaimable_bytes),
         ("Logs", usage.containers, usage.containers_running, usage.log_bytes, 0),
+        *([("Build Cache", 1, 0, usage.build_bytes, 0)] if usage.build_bytes else []),
         *([("Set aside", usage.set_aside, 0, usage.set_aside_bytes, 0)] if usage.set_aside else []),
         *([("Trash", usage.trash, 0, usage.trash_bytes, 0)] if usage.trash else []),
     )
@@ -236,6 +250,7 @@ def usage_table(nodes: Sequence[tuple[str, DiskUsage]]) -> str:
     ]
     headers = ("NODE", "IMAGES", "CONTAINERS", "VOLUMES", "LOGS", "RECLAIMABLE", "FREE")
     optional = {
+        "BUILD CACHE": [data_size(usage.build_bytes) if usage.build_bytes else "0" for _, usage in nodes],
         "TRASH": [_counted(usage.trash, usage.trash_bytes) for _, usage in nodes],
         "SET ASIDE": [_counted(usage.set_aside, usage.set_aside_bytes) for _, usage in nodes],
     }

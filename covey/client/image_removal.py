@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from covey import limits
 from covey.errors import NotFound
-from covey.model.cluster_images import ClusterImage, ListedImage
+from covey.model.cluster_images import ClusterImage, ListedImage, own_bytes
 from covey.model.states import NodeState
 from covey.v1.images_pb2 import ListImages, RemoveImages
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -53,11 +53,8 @@ async def prune_cluster_images(channel: Channel, is_wanted: Callable[[ClusterIma
                 await images.remove(image.id, if_unused=True)
                 await _remove_unpacked(channel, image)
                 gone[image.id] = image
-    shared = {blob for each in kept if each.image.id not in gone for blob in each.image.blobs}
-    freed = {blob for each in gone.values() for blob in each.blobs} - shared
-    return Removed(
-        names=[each.config.digest for each in gone.values()], bytes=sum(b.size_bytes for b in freed)
-    )
+    freed = own_bytes(gone.values(), (each.image for each in kept))
+    return Removed(names=[each.config.digest for each in gone.values()], bytes=freed)
 
 
 async def _remove_unpacked(channel: Channel, image: ClusterImage) -> list[NodeAnswer]:

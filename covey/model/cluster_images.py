@@ -1,7 +1,7 @@
 """Images that the cluster keeps itself, and the rules for their names. Pure. See ADR 35."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from msgspec import Struct
 
@@ -52,6 +52,18 @@ def cluster_image_of(spec: ServiceSpec) -> tuple[str, ...]:
     """Return the digest of the cluster's image that a spec refers to, or nothing."""
     container = spec.task.container
     return (container.image_digest,) if container.image_from_cluster else ()
+
+
+def own_bytes(chosen: Collection[ClusterImage], images: Iterable[ClusterImage]) -> int:
+    """Return the size of the blobs of the `chosen` images that no other of all `images` has."""
+    ids = {each.id for each in chosen}
+    shared = {blob for each in images if each.id not in ids for blob in each.blobs}
+    return sum(blob.size_bytes for blob in {blob for each in chosen for blob in each.blobs} - shared)
+
+
+def removal_command(images: Iterable[ClusterImage]) -> str:
+    """Return the command that removes these images, with all their names."""
+    return "covey image rm " + " ".join(name for each in images for name in each.names or (each.id,))
 
 
 def image_name(text: str) -> str:

@@ -11,13 +11,14 @@ from covey.derived.lost_data import (
     is_member,
     last_standbys_on,
 )
+from covey.model.cluster_images import cluster_image_of, own_bytes, removal_command
 from covey.model.names import listed, node_name
-from covey.model.nodes.conditions import LEADER_UNREACHABLE, excluding, in_effect
+from covey.model.nodes.conditions import DISK_FULL, LACKING_SPACE, LEADER_UNREACHABLE, excluding, in_effect
 from covey.model.nodes.node_troubles import DOWN, trouble_name
 from covey.model.nodes.refused_nodes import CLONE_REMEDY, LOSS_REMEDIES, clone_cause, nodes_ahead
-from covey.model.objects import Advice, AuditSummary, Node, Volume
+from covey.model.objects import Advice, AuditSummary, ClusterImage, Node, Revision, Volume
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
-from covey.model.quantity import age, duration_text
+from covey.model.quantity import age, data_size, duration_text
 from covey.model.reasons import NodeReason
 from covey.model.released_texts import node_reason
 from covey.model.states import AdviceKind, Availability, NodeState
@@ -29,6 +30,7 @@ from covey.wording.ways_back import way_back
 from .facts import ProblemFacts, down_key
 from .service_data import leavers
 
+_IMAGES_NAMED, _IMAGE_BYTES_MIN = 3, 1_000_000  # in the remedy for a disk
 _START_AGAIN = "check that coveyd runs there and can reach the managers: starting it again loses nothing. "
 _JOIN_AGAIN = "its volumes are still on its disk, so joining it again loses nothing. "
 
@@ -155,11 +157,16 @@ def clones(facts: ProblemFacts) -> Iterator[ClusterProblem]:
 
 
 def conditions(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """List what agents say is wrong with their nodes. A path that is broken both ways is one trouble."""
+    """List what agents say is wrong with their nodes. A path that is broken both ways is one trouble.
+
+    So are the stages of a disk that fills: nobody is told that it is no longer nearly full because it is full.
+    """
     keys = set[str]()
     for each in in_effect(facts.nodes):
         node, condition = each.node, each.condition
-        key = f"{condition.kind}:{node.id}" + (f":{condition.peer_id}" if condition.peer_id else "")
+        lacks_space = condition.kind in LACKING_SPACE
+        trouble = DISK_FULL if lacks_space else condition.kind
+        key = f"{trouble}:{node.id}" + (f":{condition.peer_id}" if condition.peer_id else "")
         while key in keys:  # a node may have several of a kind
             key += "+"
         keys.add(key)
@@ -171,11 +178,22 @@ def conditions(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             ProblemSeverity.CRITICAL if condition is excluding(node) else ProblemSeverity.WARNING,
             f"{'Path' if condition.peer_id else 'Node'} {each.place}: {condition.kind}",
             f"{each.place}: {condition.cause}",
-            condition.remedy,
+            (_unused_images(facts, node) if lacks_space else "") + condition.remedy,
             began_at_ns=node.troubles_began_ns.get(trouble_name(condition), 0),
             caused_by=way_back if way_back in keys else cut_off,
             node_id=node.id,
         )
+
+
+def _unused_images(facts: ProblemFacts, node: Node) -> str:
+    """Begin the remedy for a disk with what only managers know: the oldest images there that no service uses."""
+    images = list(facts.view.all(ClusterImage))
+    used = {id for each in facts.view.all(Revision) for id in cluster_image_of(each.spec)} if images else ()
+    unused = [each for each in images if node.id in each.holders and each.names and each.id not in used]
+    oldest = sorted(unused, key=lambda each: (each.meta.created_at_ns, each.id))[:_IMAGES_NAMED]
+    if (size := own_bytes(oldest, images)) < _IMAGE_BYTES_MIN:
+        return ""
+    return f"`{removal_command(oldest)}` frees {data_size(size)} (unused, but maybe the only copies); "
 
 
 def invalid_certificates(facts: ProblemFacts) -> Iterator[ClusterProblem]:

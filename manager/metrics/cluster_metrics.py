@@ -12,7 +12,7 @@ from covey.model.binding_owners import services_of
 from covey.model.data_reports import awaited_data
 from covey.model.data_waits import counted_state
 from covey.model.names import node_name
-from covey.model.nodes.conditions import DISK_SLOW, in_effect
+from covey.model.nodes.conditions import DISK_NEARLY_FULL, DISK_SLOW, in_effect
 from covey.model.objects import (
     KINDS,
     BackupSeries,
@@ -95,12 +95,13 @@ def _findings(nodes: Iterable[Node]) -> MetricFamily:
 
 
 def _conditions(nodes: Iterable[Node]) -> Iterator[MetricFamily]:
-    """A slow disk stands apart: the rules that people have deployed take every condition for critical."""
+    """A slow or nearly full disk stands apart: the rules that people have deployed take every condition for critical."""
     most, found = limits.metrics_conditions_max, in_effect(nodes)
-    others = [each for each in found if each.condition.kind != DISK_SLOW]
+    others = [each for each in found if each.condition.kind not in (DISK_SLOW, DISK_NEARLY_FULL)]
     yield gauge(
         "covey_node_condition",
-        f"1 for each condition of a node but a slow disk, for {most} at most. `peer` is the other node of a broken path.",
+        f"1 for each condition of a node but a slow or nearly full disk, for {most} at most. "
+        "`peer` is the other node of a broken path.",
         {
             (node_name(node), each.kind, node_name(peer) if peer else "", each.cause, each.remedy): 1
             for node, each, peer in others[:most]

@@ -41,6 +41,8 @@ from covey.model.quantity import duration_ns
 from covey.v1.images_pb2 import Image, ListImages, PullImage, RemoveImages
 from covey.v1.node_calls_pb2 import NodeCallRequest
 
+ALL_UNUSED = "all images that no task needs, except the named ones that the cluster keeps"
+
 _LAZY = {
     "load": LazyCommand("image.transfers", "Load the images of an archive into the cluster."),
     "save": LazyCommand(
@@ -260,7 +262,7 @@ async def _remove_from_cluster(host: Host, reference: str, force: bool) -> bool:
     "--all",
     "every",
     is_flag=True,
-    help="Remove all images that no task needs, not only those without a tag.",
+    help=f"Remove {ALL_UNUSED}.",
 )
 @click.option("-f", "--force", is_flag=True, help="Do not ask for confirmation.")
 @filters("until label", short=False)
@@ -274,7 +276,7 @@ def prune(host: Host, every: bool, force: bool, filters: Filters, nodes: Sequenc
     """
     request = as_usage_error(lambda: prune_request(filters, every=every))
     if not force:
-        which = "all images without at least one task that needs them" if every else "all dangling images"
+        which = ALL_UNUSED if every else "all dangling images"
         echo(f"WARNING! This will remove {which}, on {'these' if nodes else 'all'} nodes.", err=True)
         if not click.confirm("Are you sure you want to continue?", err=True):
             return
@@ -282,7 +284,15 @@ def prune(host: Host, every: bool, force: bool, filters: Filters, nodes: Sequenc
     print_removed("Deleted Images", answers)
     if not nodes:
         run(lambda: prune_untagged(host, request.remove_images))
+        if every:
+            print_notes(show.unused_image_notes(run(lambda: kept_images(host))))
     _check_all(answers)
+
+
+async def kept_images(host: Host) -> Sequence[ListedImage]:
+    """List the images that the cluster keeps."""
+    async with open_manager(host) as channel:
+        return await ClusterImages(channel).list()
 
 
 async def prune_untagged(host: Host, wanted: RemoveImages) -> int:

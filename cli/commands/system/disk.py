@@ -12,16 +12,18 @@ from cli.options import Filters, example, filters, output_format
 from cli.show import images as show
 from cli.show.jsonable import json_array
 from cli.show.templates import ListTemplate
+from covey.client.all_nodes import NodeAnswer
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.client.volume_removal import VolumeRemoval, prune_volumes
+from covey.model.cluster_images import ListedImage
 from covey.model.objects import Node
 from covey.model.quantity import data_size, duration_ns
-from covey.v1.images_pb2 import ReadDiskUsage
+from covey.v1.images_pb2 import ListImages, ReadDiskUsage
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wording.trash import undo_notes
 
-from ..image.group import print_removed, prune_request, prune_untagged
+from ..image.group import ALL_UNUSED, kept_images, print_removed, prune_request, prune_untagged
 from ..network import remove_unused_networks
 
 
@@ -38,6 +40,8 @@ def df(host: Host, form: str | ListTemplate, nodes: Sequence[str]) -> None:
     answers = those_that_answered(
         run(lambda: ask(host, nodes, NodeCallRequest(read_disk_usage=ReadDiskUsage())))
     )
+    kept = run(lambda: kept_images(host))
+    run(lambda: _count_packed_images(host, answers, kept))
     found = [(answer.name, response.disk_usage) for answer in answers for response in answer.responses]
     if isinstance(form, ListTemplate):
         fields = [item for name, usage in found for item in show.usage_fields(name, usage)]
@@ -46,6 +50,20 @@ def df(host: Host, form: str | ListTemplate, nodes: Sequence[str]) -> None:
         echo(json_array([show.usage_entry(name, usage) for name, usage in found]))
     else:
         echo(show.usage_table(found))
+        print_notes(show.unused_image_notes(kept))
+
+
+async def _count_packed_images(
+    host: Host, answers: Sequence[NodeAnswer], kept: Sequence[ListedImage]
+) -> None:
+    """Add the cluster's images that nodes store, but have not unpacked. Of these, a node knows only the bytes."""
+    usages = {answer.node.id: each.disk_usage for answer in answers for each in answer.responses}
+    holders = sorted({id for each in kept for id in each.image.holders} & usages.keys())
+    request = NodeCallRequest(list_images=ListImages(ids_only=True))
+    for answer in those_that_answered(await ask(host, holders, request) if holders else ()):
+        stored = {each.image.config.digest for each in kept if answer.node.id in each.image.holders}
+        unpacked = {f"sha256:{id}" for each in answer.responses for id in each.images.ids}
+        usages[answer.node.id].images += len(stored - unpacked)
 
 
 @click.command(
@@ -58,7 +76,7 @@ def df(host: Host, form: str | ListTemplate, nodes: Sequence[str]) -> None:
     "--all",
     "every",
     is_flag=True,
-    help="Remove all images that no task needs, not only those without a tag.",
+    help=f"Remove {ALL_UNUSED}.",
 )
 @click.option("--volumes", is_flag=True, help="Remove anonymous volumes that no container uses, too.")
 @click.option("-f", "--force", is_flag=True, help="Do not ask for confirmation.")
@@ -96,6 +114,8 @@ def prune(host: Host, every: bool, volumes: bool, force: bool, filters: Filters)
         done = run(lambda: _prune_volumes(host, nodes, [value for _, value in labels]))
         size, failed = size + done.freed_bytes, failed or bool(done.errors)
     echo(f"Total reclaimed space: {data_size(size)}")
+    if every:
+        print_notes(show.unused_image_notes(run(lambda: kept_images(host))))
     if failed or any(answer.error is not None for answer in answers):
         raise SomeFailedError
 
@@ -114,7 +134,7 @@ async def _prune_volumes(host: Host, nodes: Sequence[Node], labels: Sequence[str
 def _is_sure(every: bool, volumes: bool) -> bool:
     what = ["all networks not used by at least one service"]
     what += ["all anonymous volumes not used by at least one container"] if volumes else []
-    what += ["all images without at least one task that needs them" if every else "all dangling images"]
+    what += [ALL_UNUSED if every else "all dangling images"]
     echo(
         "\n".join(["WARNING! This will remove, on all nodes:", *(f"  - {each}" for each in what), ""]),
         err=True,

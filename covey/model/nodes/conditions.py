@@ -26,6 +26,7 @@ from covey.model.states import Availability, NodeState
 
 DISK_FULL = "disk-full"
 DISK_LOW = "disk-low"
+DISK_NEARLY_FULL = "disk-nearly-full"
 DISK_SLOW = "disk-slow"
 DISK_UNMOUNTED = "disk-unmounted"
 DISK_UNWRITABLE = "disk-unwritable"
@@ -47,6 +48,9 @@ PROXY_FAILED = "proxy-failed"
 PROXY_OUTDATED = "proxy-outdated"
 CERTIFICATE_REFUSED = "certificate-refused"
 SIGNATURE_POLICY = "signature-policy"
+
+LACKING_SPACE = frozenset({DISK_NEARLY_FULL, DISK_LOW, DISK_FULL})
+"""The stages of a disk that fills. A disk has one of them at a time."""
 
 EFFECT_RANK_LAST = "rank-last"
 EFFECT_EXCLUDE = "exclude"

@@ -1,32 +1,23 @@
 """Notifications from real managers, to an SMTP server and a webhook on a host outside the cluster."""
 
 import json
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from functools import partial
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
-from devcluster import namespaces, nodes
+from devcluster import nodes
 from devcluster.paths import OUTSIDE, address_of
 from tests.support.clusters.dev_cluster import READY_AT_ONCE, DevCluster
 from tests.support.clusters.managers import several_managers
-from tests.support.monitoring.receivers import TOKEN, Receivers, receivers
+from tests.support.monitoring.inbox import inbox_of
+from tests.support.monitoring.receivers import TOKEN
 from tests.support.routes.node_proxies import SHOP
 from tests.support.routes.route_clients import RouteClient
 
 pytestmark = [pytest.mark.root, pytest.mark.usefixtures("quick_commands")]
 
 OWN_KINDS = ("paused", "notifications-failing", "apprise-missing")
-
-
-@contextmanager
-def inbox_of(dev: DevCluster, folder: Path) -> Iterator[Receivers]:
-    with receivers(
-        folder, address_of(OUTSIDE), partial(namespaces.command, dev.paths.netns(OUTSIDE))
-    ) as inbox:
-        yield inbox
 
 
 def written(file: Path, *lines: str) -> str:

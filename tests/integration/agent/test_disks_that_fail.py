@@ -96,7 +96,7 @@ def test_disks_that_not_every_task_needs_do_not_exclude_the_node(disk: Path) -> 
         assert found(watcher) == []
         fill(images)
         fill(manager)
-        assert found(watcher) == [("disk-full", "rank-last"), ("log-disk-full", "")]
+        assert found(watcher) == [("disk-full", "rank-last"), ("disk-nearly-full", ""), ("log-disk-full", "")]
 
 
 def test_a_database_that_cannot_be_written_excludes_the_node(disk: Path) -> None:
