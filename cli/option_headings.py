@@ -62,7 +62,7 @@ CLUSTER_RESTORE: Headings = {
 }
 CLUSTER_UPDATE: Headings = {
     COMMON: "backup volume-backup notify* risky-changes",
-    "Tasks and nodes": "data-wait rebalance-after task-history-limit dispatcher-heartbeat",
+    "Tasks and nodes": "data-wait rebalance-after image-checks task-history-limit dispatcher-heartbeat",
     "Routes": "route-* new-node-routes",
     "Security": "autolock cert-expiry encrypt-networks tunnel-rotation ingress confinement",
 }

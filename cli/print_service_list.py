@@ -6,9 +6,11 @@ from typing import Any
 from click import echo
 
 from covey.client.views import ServiceDetail
+from covey.model.images.newer_images import newer_digest, newer_image_note
 from covey.wording import tasks as show
 from covey.wording import text
 
+from .app import print_notes
 from .options import Filters, has_label, matches_filters
 from .show.jsonable import json_array
 from .show.templates import ListTemplate
@@ -29,6 +31,7 @@ def print_service_list(
         echo(json_array([_entry(item) for item in shown]))
     else:
         echo(text.table(("ID", "NAME", "MODE", "REPLICAS", "IMAGE", "PORTS"), map(_row, shown)))
+        print_notes(filter(None, (newer_image_note(item.service, item.revision.spec) for item in shown)))
 
 
 def _wanted(item: ServiceDetail, filters: Filters) -> bool:
@@ -63,6 +66,7 @@ def _entry(item: ServiceDetail) -> dict[str, Any]:
         "running": item.running,
         "desired": item.desired,
         "image": item.stable.spec.task.container.image,
+        "newer_image": newer_digest(item.service, item.revision.spec) or None,
         "ports": item.service.ports or item.stable.spec.endpoint.ports,
         "update_status": item.service.update_status,
         "spec": item.revision.spec,

@@ -1,5 +1,6 @@
 """Starts and stops programs as members of a dev cluster: nodes, and the registry."""
 
+import os
 import signal
 import subprocess
 import sys
@@ -9,6 +10,7 @@ from pathlib import Path
 
 from covey.errors import Unavailable
 from covey.io.waiting import Poll
+from covey.model.images.newer_images import CHECKS_VARIABLE
 
 from . import cgroups, mounts
 from .paths import CHECKOUT, ClusterPaths
@@ -24,7 +26,10 @@ def start(paths: ClusterPaths, member: str, program: Sequence[str], net: Path | 
         sys.executable, "-m", "devcluster.launch", "--cgroup", group, "--net", str(net or paths.netns(member)),
         "--hostname", member, "--log", str(paths.log(member)), "--", *program,
     ]  # fmt: skip
-    done = subprocess.run(argv, capture_output=True, text=True, timeout=30, cwd=CHECKOUT, check=False)
+    environment = os.environ | {CHECKS_VARIABLE: "off"}
+    done = subprocess.run(
+        argv, capture_output=True, text=True, timeout=30, cwd=CHECKOUT, env=environment, check=False
+    )
     if done.returncode != 0:
         raise Unavailable(f"{member} cannot start {program[0]}: {done.stderr.strip()}")
     return int(done.stdout)

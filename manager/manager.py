@@ -23,6 +23,7 @@ from covey.model.address import join_host_port
 from covey.model.images import reference
 from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import Cluster, Node
+from covey.model.problem import ClusterProblem
 from covey.model.specs import RegistryAuth
 from covey.model.states import NodeRole
 from covey.problems.manager_facts import ManagerInfo
@@ -68,6 +69,8 @@ from manager.group.roles.raft_group import group_state
 from manager.group.roles.role_manager import run_roles
 from manager.images.runner.declared_volumes import DeclaredVolumes
 from manager.images.runner.image_server import ImageServer
+from manager.images.runner.tag_checker import TagChecker
+from manager.images.tag_checks import image_news
 from manager.leader.leader import Leader as Planner
 from manager.leader.planning_loop import lead
 from manager.leader.planning_stats import PlanningStats
@@ -178,8 +181,11 @@ class _Manager:
         self._encryption = EncryptionServer(store, self._node_calls.call_for_manager, self._rng)
         self._status = self._status_server()
         self._notifications = Notifications(
-            store, config.node_id, self._status.problems, self._describe_managers, self._ask_status
+            store, config.node_id, self._news, self._describe_managers, self._ask_status
         )
+
+    def _news(self, now_ns: int) -> list[ClusterProblem]:
+        return [*self._status.problems(now_ns), *image_news(self._store, now_ns)]
 
     def _new_forwarding(self) -> Forwarding:
         backend, check = self._backend, self._features.check_forwarded
@@ -294,6 +300,11 @@ class _Manager:
         """Look up a digest, with the cluster's login if the service has no credentials."""
         return await self._images.resolve(image, auth or find_login(self._store, image.registry))
 
+    async def _digest_of_tag(self, image: reference.Reference, auth: RegistryAuth | None) -> str:
+        """Ask with a HEAD request if that works: it does not count against Docker Hub's rate limit."""
+        login = auth or find_login(self._store, image.registry)
+        return await self._tag_digests.get(image, login) or (await self._images.resolve(image, login)).digest
+
     async def _ask_registry(
         self, image: reference.Reference, auth: RegistryAuth | None, known: registry.PlatformsByDigest
     ) -> registry.ResolvedImage:
@@ -342,6 +353,7 @@ class _Manager:
                 parts.create_task(self._encryption.notice_vpn(), name="VPN")
                 parts.create_task(self._rotation.run(), name="root rotation")
                 parts.create_task(self._cluster_images.run_copies(), name="copies of images")
+                parts.create_task(TagChecker(self._store, self._digest_of_tag).run(), name="newer images")
                 parts.create_task(self._backups.make_backups(), name="backups")
                 parts.create_task(self._standbys.keep_standbys(), name="standbys")
                 parts.create_task(self._switches.run(), name="switches")

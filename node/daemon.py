@@ -4,6 +4,7 @@
 
 import asyncio
 import logging
+import os
 import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -21,6 +22,7 @@ from covey.io.state_disks import OF_AGENT, missing_disk
 from covey.model.address import tell_manager_command
 from covey.model.cluster import bootstrap, store_access
 from covey.model.cluster.store_access import StoreAccess
+from covey.model.images.newer_images import CHECKS_VARIABLE
 from covey.model.nodes.address_conditions import address_conditions
 from covey.model.nodes.node_config import NodeConfig
 from covey.model.nodes.refused_nodes import CLONE_FILE, clone_text
@@ -270,6 +272,8 @@ class Daemon:
         self.require_no_cluster()
         record = self.manager_addresses(Wanted(advertise_address, data_address, listen_address))
         spec = new_cluster.with_default_encryption(spec, on_vpn=data_path.is_on_vpn(record.source_address))
+        if os.environ.get(CHECKS_VARIABLE) == "off":
+            spec = replace(spec, image_checks=False)
         if access is not None:
             from manager.store.log.etcd import ping
 

@@ -39,6 +39,9 @@ def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(crashes)
     # A run that a script begins in the background ignores Ctrl-C, and so would every command that a test interrupts.
     signal.signal(signal.SIGINT, signal.default_int_handler)
+    os.environ["COVEY_IMAGE_CHECKS"] = (
+        "off"  # no manager of a test asks a registry unless the test turns that on
+    )
     # On a machine without Docker, `make setup` puts its client into .venv/bin.
     if (Path(sys.executable).parent / "docker").exists():
         os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"

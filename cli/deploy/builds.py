@@ -51,14 +51,19 @@ class Builds(Enum):
 
 
 def with_pull_flag(loaded: LoadedStack, pull: str) -> LoadedStack:
-    """Return a project in which `compose up --pull` has taken the place of `pull_policy: always`, or of none."""
+    """Return a project in which `compose up --pull` has taken the place of `pull_policy: always`, or of none.
+
+    With `always`, what is built also gets the newest base images.
+    """
+
+    def with_flag(service: ComposeService) -> ComposeService:
+        if pull == "always" and service.build:
+            service = replace(service, build=replace(service.build, pull=True))
+        policy = "always" if pull == "always" else ""
+        return service if service.pull_policy == "build" else replace(service, pull_policy=policy)
 
     def changed(services: Mapping[str, ComposeService]) -> dict[str, ComposeService]:
-        policy = "always" if pull == "always" else ""
-        return {
-            key: replace(each, pull_policy=policy) if each.pull_policy != "build" else each
-            for key, each in services.items()
-        }
+        return {key: with_flag(each) for key, each in services.items()}
 
     if pull == "policy":
         return loaded

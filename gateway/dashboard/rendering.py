@@ -5,6 +5,7 @@ from pathlib import Path
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
+from covey.model.images.newer_images import newer_image_note
 from covey.model.names import node_name
 from covey.model.quantity import age, cpus_text, data_size, memory_size, memory_text, plural
 from covey.model.updates.paused_releases import without_remedies
@@ -48,7 +49,7 @@ def _name_parts(name: str) -> list[str]:
     return re.split(r"(?<=[_./])(?=\w)", name) if len(name) > _UNBROKEN_CHARS else [name]
 
 
-_ENVIRONMENT.globals.update(url=url, stack_url=stack_url)
+_ENVIRONMENT.globals.update(url=url, stack_url=stack_url, newer_image_note=newer_image_note)
 _ENVIRONMENT.filters.update(
     age=age,
     card_advice=card_advice,

@@ -15,6 +15,7 @@ from covey.validation.routes import check_route_settings
 from manager.allocator.routes import check_proxy_ports
 from manager.backups.destination import with_backup_settings
 from manager.group.bootstrap.epoch import next_epoch
+from manager.images.tag_checks import forget_answers
 from manager.notifications.receivers import with_notify_settings
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster, get_cluster
@@ -90,9 +91,19 @@ def update_cluster(draft: Draft, version: int, spec: ClusterSpec) -> Cluster:
         spec = replace(spec, refuse_risky_changes=present.spec.refuse_risky_changes)
     spec = with_notify_settings(draft, spec, present.spec)
     spec = with_backup_settings(draft, spec, present)
-    changed = replace(present, spec=spec, unlock_keys=keys)
+    changed = _with_image_checks(draft, replace(present, spec=spec, unlock_keys=keys), present.spec)
     draft.touch(changed)  # also an update without changes raises the version, as with Docker
     return changed
+
+
+def _with_image_checks(draft: Draft, cluster: Cluster, before: ClusterSpec) -> Cluster:
+    """Keep the setting if a client leaves it out. Once it is off, the next check is due as soon as it is on again."""
+    if cluster.spec.image_checks is None:
+        return replace(cluster, spec=replace(cluster.spec, image_checks=before.image_checks))
+    if cluster.spec.image_checks:
+        return cluster
+    forget_answers(draft)
+    return replace(cluster, images_checked_ns=0)
 
 
 def _route_settings(

@@ -8,4 +8,5 @@ backed up nor missed. `manager.images.runner` serves the requests, and has the n
 * `changes`: loads, names, and what holders report.
 * `holders`: which nodes should hold an image.
 * `copy_planner`: replicates images to their holders, and collects those that are no longer in use.
+* `tag_checks`: which tags of registries the leader asks about, to tell people of newer images.
 """

@@ -14,6 +14,11 @@ from .news import Notice
 
 _TITLE_CHARS = 150
 _TEXT_CHARS = 700
+_KINDS = {
+    ProblemSeverity.CRITICAL: "failure",
+    ProblemSeverity.WARNING: "warning",
+    ProblemSeverity.ADVICE: "info",
+}
 _MORE = "And {} more; `covey cluster status` lists the problems."
 # What chat services take for a mention (@everyone, <!channel>), for markup, or for a link with another text.
 _MARKUP = str.maketrans({"@": "(at)", "<": "\N{SINGLE LEFT-POINTING ANGLE QUOTATION MARK}"})
@@ -40,7 +45,7 @@ def news_message(
     ]
     titles += [_plain(f"Resolved: {each.title}", _TITLE_CHARS) for each in news.ended]
     severities = {each.severity for _, each in told}
-    kind = "failure" if ProblemSeverity.CRITICAL in severities else "warning" if told else "success"
+    kind = next((kind for severity, kind in _KINDS.items() if severity in severities), "success")
     title = titles[0] + (f", and {len(titles) - 1} more" if titles[1:] else "")
     return Message(_titled(cluster_id, title), _fitted(titles, entries), kind)
 

@@ -2,7 +2,8 @@
 
 A problem is told when it has lasted for the delay, once more if it then becomes critical, again every 12 hours, and when
 it has been gone for the delay. Each time that it comes back, it must be gone four times as long, up to an hour. So one
-that flaps stays open, and makes at most two messages an hour. A backup that has shrunk is told only once.
+that flaps stays open, and makes at most two messages an hour. A backup that has shrunk is told only once,
+and so is a newer image.
 """
 
 from collections.abc import Sequence
@@ -11,6 +12,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from covey import limits
+from covey.model.images.newer_images import NEWS_KIND
 from covey.model.objects import SentProblem
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.statemachine.backoff import doubled
@@ -94,7 +96,7 @@ def after_sending(sent: Sequence[SentProblem], news: Notice, now_ns: int) -> tup
 
 
 def _is_told_once(key: str) -> bool:
-    return key.startswith(f"{ProblemKind.BACKUP_SHRUNK}:")
+    return key.startswith((f"{ProblemKind.BACKUP_SHRUNK}:", f"{NEWS_KIND}:"))
 
 
 def _is_forgotten(sent: SentProblem, now_ns: int) -> bool:

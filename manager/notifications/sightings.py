@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from covey.model.images.newer_images import NEWS_KIND
 from covey.model.problem import ClusterProblem, ProblemSeverity
 
 STEP_MAX_MS = 10_000  # a leader that stood still for longer has seen nothing meanwhile
@@ -41,7 +42,7 @@ class Sightings:
             self._listed_at_ms[problem.key] = self.now_ms
             if problem.is_trouble and problem.caused_by:
                 self.consequences[problem.caused_by].append(problem)
-            elif problem.is_trouble:
+            elif problem.is_trouble or problem.kind == NEWS_KIND:
                 self.present[problem.key] = self._see(problem, step_ms if problem.key in before else 0)
         self._recent = {key: it for key, it in self._recent.items() if self.now_ms - it.seen_at_ms < gap_ms}
         self._listed_at_ms = {

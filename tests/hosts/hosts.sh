@@ -81,6 +81,7 @@ make_disk() { # /var is a real folder: containers cannot write to an overlay on 
     printf '127.0.0.1 localhost\n127.0.1.1 h%s\n' "$1" >"$etc/hosts"
     tr -d - </proc/sys/kernel/random/uuid >"$etc/machine-id"
     printf '%s\n' '[Match]' Name=eth0 '[Network]' "Address=192.0.2.$1/24" {Gateway,DNS}=192.0.2.100 >"$etc/systemd/network/10-eth0.network"
+    printf '%s\n' '[Manager]' DefaultEnvironment=COVEY_IMAGE_CHECKS=off | install -D -m 644 /dev/stdin "$etc/systemd/system.conf.d/covey.conf"
     if [[ ${COVEY_HOSTS_BTRFS:-} ]]; then
         truncate -s "$COVEY_HOSTS_BTRFS" "$disk/volumes.btrfs"
         mkfs.btrfs -q "$disk/volumes.btrfs" >/dev/null

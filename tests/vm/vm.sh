@@ -58,6 +58,8 @@ build() {
     rm -rf "$root"/{var/cache/apt/archives,root/.cache,var/lib/apt/lists/*,etc/resolv.conf}
     echo vm >"$root/etc/hostname"
     echo '127.0.0.1 localhost vm' >"$root/etc/hosts"
+    printf '%s\n' '[Manager]' DefaultEnvironment=COVEY_IMAGE_CHECKS=off |
+        install -D -m 644 /dev/stdin "$root/etc/systemd/system.conf.d/covey.conf"
     in_root systemctl disable docker.socket docker containerd firewalld nfs-server rsyslog ufw # tests start them
     cp "$root"/boot/vmlinuz-* "$folder/kernel"
     cp "$root"/boot/initrd.img-* "$folder/initrd"

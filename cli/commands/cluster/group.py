@@ -141,6 +141,12 @@ def status(host: Host, form: str | ListTemplate) -> int:
     "as resolved. [default: 1m]",
 )
 @click.option(
+    "--image-checks",
+    type=click.Choice(["on", "off"]),
+    help="Whether the leader asks registries once a day if the tags of services have newer images. It updates nothing. "
+    "[default: on]",
+)
+@click.option(
     "--backup",
     type=ParsedType("settings", lambda text: cluster_setting(text, CLUSTER_DEFAULT)),
     help="When the cluster's state and images are backed up: settings as for a service's --backup, default or none. "
@@ -179,6 +185,8 @@ def update(host: Host, /, **options: Any) -> None:
         chosen["closed_ingress"] = ingress == "closed"
     if confinement := chosen.pop("confinement", None):
         chosen["strict_confinement"] = confinement == "strict"
+    if image_checks := chosen.pop("image_checks", None):
+        chosen["image_checks"] = image_checks == "on"
     if options["notify_secret"] == "":  # as from a variable that is not set
         raise InvalidArgument("--notify: the name is empty; name a secret, or none")
     if chosen.get("notify_secret") == "none":
@@ -277,6 +285,7 @@ def _print_settings(found: Cluster) -> None:
     echo(f"Ingress network: {'closed' if spec.closed_ingress else 'open'}")
     echo(f"Confinement of new tasks: {_confinement_text(found)}")
     echo(f"Notifications: {_notifications_text(found)}")
+    echo(f"Checks for newer images: {'off' if spec.image_checks is False else 'once a day'}")
     echo(f"Backups of the cluster: {_backups_text(found, cluster_policy(found), spec.backup)}")
     echo(f"Backups of volumes: {_backups_text(found, volume_policy(found), spec.volume_backup)}")
     after_ns = spec.rebalance_after_ns

@@ -72,7 +72,8 @@ if TYPE_CHECKING:
     "--pull",
     type=click.Choice(["always", "missing", "policy", "never"]),
     default="policy",
-    help="always: look for newer images of the same tags. never: do not resolve digests.",
+    help="always: look for newer images of the same tags, also for the base images of builds. "
+    "never: do not resolve digests.",
 )
 @click.option("--force-recreate", is_flag=True, help="Replace the tasks even if nothing has changed.")
 @click.option(

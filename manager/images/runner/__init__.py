@@ -5,4 +5,5 @@
 * `image_recovery`: gives images that have lost all holders their blobs again, from backups.
 * `blob_relay`: passes blobs from a holder to whoever may read them.
 * `declared_volumes`: which volumes an image declares, be it the cluster's or a registry's.
+* `tag_checker`: asks registries once a day for newer images; on the leader.
 """

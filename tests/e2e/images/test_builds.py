@@ -18,7 +18,7 @@ from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.clusters.localhost import forwarding, free_port, get
 from tests.support.commands import warm_covey
 from tests.support.images.buildah import private_buildah
-from tests.support.images.loaded_images import listed, load, remove_name, until_prints
+from tests.support.images.loaded_images import listed, load, move_tag, remove_name, until_prints
 from tests.support.waiting import TIMEOUT_S
 
 pytestmark = pytest.mark.root
@@ -304,6 +304,18 @@ def test_a_project_runs_what_it_has_built_also_under_the_name_of_a_registry(shop
 
 
 @pytest.mark.campaign
+def test_pull_always_builds_on_the_newest_base_image(shop: Workshop) -> None:
+    base = f"{shop.dev.web}-base:stable"
+    shop.write("Dockerfile", f"FROM {base}\nENV BUILT=1\n")
+    shop.write("compose.yml", f"name: app\nservices:\n  web: {{build: ., {QUICK}}}")
+    versions = list[str]()
+    for version, flags in ((1, ()), (2, ()), (2, ("--pull", "always"))):
+        move_tag(shop.dev, base, f"{shop.dev.web}:{version}")
+        shop.covey("compose", "up", "-d", "--build", *flags)
+        versions += re.findall(r"(?m)^VERSION=(.*)", shop.inside("app_web", "env"))
+    assert versions == ["1", "1", "2"]
+
+
 def test_images_are_built_after_those_that_they_are_built_on(shop: Workshop) -> None:
     shop.site("base", "first")
     shop.write("a/Dockerfile", "FROM app-z\nRUN cp /www/index.html /seen\n")

@@ -1,6 +1,7 @@
 """Small images that tests load into a dev cluster, and what its nodes hold of them."""
 
 import asyncio
+import subprocess
 import tempfile
 from pathlib import Path
 from random import Random
@@ -11,7 +12,7 @@ from covey.client.image_loads import load_images
 from covey.client.image_removal import prune_cluster_images
 from covey.client.manager_connection import open_manager
 from covey.model.cluster_images import ListedImage
-from devcluster import queries
+from devcluster import namespaces, queries
 from devcluster.images import oci_layout
 from tests.support.clusters.dev_cluster import DevCluster
 
@@ -86,3 +87,18 @@ def until_prints(dev: DevCluster, service: str, version: str) -> None:
 
     dev.until(f"{service} to run version {version}", all_print, 120)
     dev.until_ready(service)
+
+
+def move_tag(dev: DevCluster, tag: str, image: str) -> None:
+    """Have a tag of the dev cluster's own registry stand for another of its images."""
+    assert all(each.startswith(f"{dev.paths.registry}/") for each in (tag, image))
+    copy = [
+        "skopeo",
+        "--insecure-policy",
+        "copy",
+        "--quiet",
+        "--src-tls-verify=false",
+        "--dest-tls-verify=false",
+    ]
+    argv = namespaces.command(dev.paths.netns("m1"), [*copy, f"docker://{image}", f"docker://{tag}"])
+    subprocess.run(argv, check=True, timeout=60)
