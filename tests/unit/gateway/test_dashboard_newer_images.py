@@ -2,7 +2,7 @@
 
 from covey.model.objects import NewerImage
 from gateway.dashboard.pages import service, services
-from tests.support.monitoring.dashboard_pages import OF_WEB, WEB, html, tables_with
+from tests.support.monitoring.dashboard_pages import WEB, html, tables_with
 
 
 def test_the_list_has_a_badge_and_the_page_the_command_while_the_service_has_the_older_image() -> None:
@@ -11,4 +11,4 @@ def test_the_list_has_a_badge_and_the_page_the_command_while_the_service_has_the
         tables = tables_with([], newer_image=NewerImage(container.image, instead_of, "sha256:new"))
         assert ("Newer image" in html(services.services, tables)) == is_shown
         command = f"<code>covey service update --image {container.image} web</code>"
-        assert (command in html(service.service, tables, OF_WEB)) == is_shown
+        assert (command in html(service.service, tables, {"name": "web"})) == is_shown
