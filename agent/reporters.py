@@ -22,6 +22,7 @@ from agent.tasks.node_tasks import NodeTasks
 from agent.usage_sampler import UsageSampler
 from covey.io.waiting import aligned_s
 from covey.model.updates.error_limits import RouteAnswers
+from covey.usage_metrics import ServiceTraffic
 
 NETWORK_REMARKS_S = 5.0  # how soon managers learn of network problems on a host
 
@@ -75,10 +76,14 @@ class Reporters:
         self._spawn(StarvationWatcher(self._tasks, usage_reader()).run(post), "limits")
         self._spawn(report_resolv_conf(self._parts.resolv_conf, post), "resolv.conf")
 
-    def _count_answers(self, answers: tuple[RouteAnswers, ...]) -> None:
-        self._post(RoutesAnswered(answers))
+    def _count_answers(self, traffic: tuple[ServiceTraffic, ...]) -> None:
+        """Refused requests say nothing about an update, so the leader is not told of them."""
+        if judged := [each for each in traffic if each.requests or each.errors]:
+            self._post(
+                RoutesAnswered(tuple(RouteAnswers(e.service_name, e.requests, e.errors) for e in judged))
+            )
         if self._parts.history:
-            self._parts.history.count_answers(answers)
+            self._parts.history.count_answers(traffic)
 
     async def _report_remarks(self) -> None:
         """Tell the managers of problems of this host, whenever they change."""

@@ -11,8 +11,8 @@ _CONTAINER: Headings = {
     "Container": "args entrypoint env-file user group workdir hostname init tty stop-* label container-label",
     "Image": "pull with-registry-auth no-resolve-image",
     "Files and backups": "mount tmpfs secret config data-wait volume-sharing standby backup*",
-    "Network and DNS": "allow-from route-login network-* ip ip6 endpoint-mode affinity drain-time linger "
-    "host add-host dns*",
+    "Network and DNS": "allow-from route-login route-deny route-rate-limit network-* ip ip6 endpoint-mode "
+    "affinity drain-time linger host add-host dns*",
     "Placement and scaling": "mode constraint placement-pref place replicas-max-per-node autoscale",
     "CPU, memory and disks": "limit-* reserve-* cpu-shares cpuset-cpus memory-swap "
     "generic-resource shm-size ulimit oom-score-adj blkio-weight "

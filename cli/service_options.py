@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 
 import click
 
+from cli.spec.fields import NO_ENTRIES
 from covey.errors import InvalidArgument
 from covey.io import text_files
 from covey.model.quantity import duration_ns, size_bytes
@@ -23,6 +24,7 @@ from covey.model.states import (
     UpdateOrder,
 )
 from covey.parse import (
+    access,
     addresses,
     amounts,
     container,
@@ -51,6 +53,7 @@ from covey.parse.labelled_options import (
     UNHEALTHY_ACTION,
     VOLUME_SHARING,
 )
+from covey.validation.client_rules import deny_entry
 
 from .backup_options import BACKUP_OPTIONS
 from .device_options import REPEATED_DEVICE_OPTIONS, SINGLE_DEVICE_OPTIONS
@@ -357,6 +360,26 @@ REPEATED_OPTIONS = (
         "Remove a route.",
     ),
     RepeatedOption(
+        "--route-deny",
+        ParsedType("[path=]cidr", lambda text: access.deny_list(text) or (NO_ENTRIES,)),
+        ParsedType("[path=]cidr", deny_entry),
+        "Answer these addresses and subnets with 403 on all routes, or only below a path: /admin=192.0.2.7. An IPv6 "
+        "address stands for its /64. none empties the list first.",
+        "[PATH=]CIDR",
+        "Remove an entry of the deny list.",
+        short_in_update=True,
+    ),
+    RepeatedOption(
+        "--route-rate-limit",
+        ParsedType("[path=]n/unit", lambda text: access.rate_limits(text) or (NO_ENTRIES,)),
+        ParsedType("path", access.limited_path),
+        "Answer a client with 429 once it has sent so many requests in a second, minute or hour: 50/s for all routes, "
+        "or /login=10/m below a path. Each node counts alone. none removes all limits first.",
+        "PATH",
+        "Remove the rate limit of a path; / for that of all routes.",
+        short_in_update=True,
+    ),
+    RepeatedOption(
         "--mount",
         ParsedType("mount", lambda text: mounts.mount(text, os.path.abspath)),
         str,
@@ -619,9 +642,10 @@ def update_options(command: F) -> F:
 
 def flattened(options: dict[str, Any]) -> dict[str, Any]:
     """Flatten the values of an option: a range of ports has several, an unset variable none, an allow list is one."""
-    for name in ("publish", "publish_add", "publish_rm"):
+    rules = ("route_deny", "route_deny_add", "route_rate_limit", "route_rate_limit_add")
+    for name in ("publish", "publish_add", "publish_rm", *rules):
         if name in options:
-            options[name] = tuple(port for several in options[name] for port in several)
+            options[name] = tuple(each for several in options[name] for each in several)
     if "allow_from" in options:
         options["allow_from"] = ",".join(options["allow_from"])
     for name in ("env", "env_add"):

@@ -31,12 +31,14 @@ from covey.model.objects import (
     Revision,
     RouteAuthority,
     RouteCertificate,
+    Service,
     SpareCopy,
     StoredFile,
     SwitchRecord,
     Volume,
     VolumeLocation,
 )
+from covey.model.specs import EndpointSpec
 from covey.option import DeclaredField, Option, fields_of, option_of
 
 S = TypeVar("S", bound=Struct)
@@ -95,6 +97,8 @@ STRICT_REVISIONS = _feature(Revision, "strict_confinement", "strict confinement 
 ENCRYPTION_SWITCH = _feature(
     Network, "protection", "switching the encryption of networks", FeatureScope.ALL_NODES
 )
+MAINTENANCE = _feature(Service, "maintenance", "maintenance", FeatureScope.ALL_NODES)
+CLIENT_RULES = _feature(EndpointSpec, "route_deny", "a deny list or a rate limit", FeatureScope.ALL_NODES)
 
 
 def cluster_level(clusters: Iterable[Cluster]) -> int:

@@ -80,7 +80,13 @@ class ProtectingSetting:
     def flags(self, spec: ServiceSpec) -> str:
         """Return the flags that give a service the setting of a spec."""
         off = DEFAULT if self is BACKUPS and not declines_backups(spec) else self.off
-        return " ".join(
+        # These flags add to what the service has.
+        first = (
+            f"--{self.options[0].name} {off} "
+            if self in (DENY_LIST, RATE_LIMIT) and self.is_set(spec)
+            else ""
+        )
+        return first + " ".join(
             f"--{option.name} {shlex.quote(self.text(value) if value else off)}"
             for option, value in zip(self.options, self.values(spec), strict=True)
         )
@@ -91,6 +97,17 @@ ALLOW_LIST: Final = ProtectingSetting(
 )
 LOGIN: Final = ProtectingSetting(
     "route_login", "login", (options.ROUTE_LOGIN,), "none", lambda s: (s.endpoint.route_login,)
+)
+DENY_LIST: Final = ProtectingSetting(
+    "route_deny", "deny list", (options.ROUTE_DENY,), "none", lambda s: (s.endpoint.route_deny,), ",".join
+)
+RATE_LIMIT: Final = ProtectingSetting(
+    "route_rate_limit",
+    "rate limit",
+    (options.ROUTE_RATE_LIMIT,),
+    "none",
+    lambda s: (s.endpoint.route_rate_limit,),
+    ",".join,
 )
 BACKUPS: Final = ProtectingSetting(
     "backup", "backup schedule", (options.BACKUP,), "none", lambda s: (s.backup,), policy_text
@@ -106,7 +123,7 @@ DUMP: Final = ProtectingSetting(
 STANDBY: Final = ProtectingSetting(
     "standby", "standby", (options.STANDBY,), "none", lambda s: (s.standby_ns,), duration_text
 )
-PROTECTIONS: Final = (ALLOW_LIST, LOGIN, BACKUPS, DUMP, STANDBY)
+PROTECTIONS: Final = (ALLOW_LIST, LOGIN, DENY_LIST, RATE_LIMIT, BACKUPS, DUMP, STANDBY)
 
 
 def differing(one: ServiceSpec, other: ServiceSpec) -> list[ProtectingSetting]:
@@ -198,7 +215,7 @@ def _overrides_files(protection: ProtectingSetting, revision: Revision) -> bool:
 
 def _goes_with_its_volumes(protection: ProtectingSetting, restored: ServiceSpec, current: Revision) -> bool:
     """Backups and a standby that came with a volume leave with it. The check for data decides whether that may go."""
-    if protection in (ALLOW_LIST, LOGIN) or _overrides_files(protection, current):
+    if protection not in (BACKUPS, DUMP, STANDBY) or _overrides_files(protection, current):
         return False
     is_needless = not (covered_mounts if protection is STANDBY else saved_mounts)(restored)
     return is_needless or (protection is not STANDBY and BACKUPS.is_set(restored))

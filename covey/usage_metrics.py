@@ -20,6 +20,11 @@ class UsageMetric(NamedTuple):
     is_level: bool = False
     scale: int = 1
 
+    @property
+    def has_total(self) -> bool:
+        """Whether its sum means anything to users."""
+        return not self.is_level and self.unit != "ms"
+
 
 CPU = UsageMetric("cpu", "CPU", "percent", scale=10_000)  # stored as microseconds
 MEMORY = UsageMetric("memory", "memory", "bytes", is_level=True)
@@ -31,6 +36,9 @@ DISK_FREE = UsageMetric("disk_free", "free disk", "bytes", is_level=True)
 """Its peak is its lowest sample. A step whose sum is 0 has no reading of it."""
 REQUESTS = UsageMetric("requests", "requests", "1/s")
 SERVER_ERRORS = UsageMetric("server_errors", "server errors", "1/s")
+ANSWERS = UsageMetric("answers", "answers of tasks", "1/s")
+RESPONSE_TIME = UsageMetric("response_time", "response time", "ms")
+"""Its sum is of all `ANSWERS`, and users see it divided by those. Their peak is the highest mean of a step."""
 RESTARTS = UsageMetric("restarts", "restarts", "1/s")
 OOM_KILLS = UsageMetric("oom_kills", "kills for memory", "1/s")
 CPU_LIMIT = UsageMetric("cpu_limit", "CPU limit", "percent", is_level=True, scale=10**7)  # as nano CPUs
@@ -40,4 +48,16 @@ EVENTS = (REQUESTS, SERVER_ERRORS, RESTARTS, OOM_KILLS)
 """They also happen while no task runs. A node has the sum of those of its services."""
 LIMITS = (CPU_LIMIT, MEMORY_LIMIT)
 """The sums for a service's running tasks."""
-METRICS = (CPU, MEMORY, RECEIVED, SENT, READ, WRITTEN, DISK_FREE, *EVENTS, *LIMITS)
+METRICS = (CPU, MEMORY, RECEIVED, SENT, READ, WRITTEN, DISK_FREE, *EVENTS, *LIMITS, ANSWERS, RESPONSE_TIME)
+"""In the order of the columns in the history's file. New ones go to the end."""
+
+
+class ServiceTraffic(NamedTuple):
+    """What a node's proxy has counted for the routes of a service in some time. See `RouteTraffic`."""
+
+    service_name: str
+    requests: int = 0
+    errors: int = 0
+    refused: int = 0
+    answers: int = 0
+    answers_ms: int = 0

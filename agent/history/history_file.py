@@ -167,6 +167,9 @@ class HistoryFile:
         ):
             self._connection.execute(f"PRAGMA {pragma}")
         self._connection.execute(_CREATE)
+        (columns,) = self._connection.execute("SELECT count(*) FROM pragma_table_info('steps')").fetchone()
+        for name in list(_MERGED_BY)[columns - 3 :]:  # those that an earlier release did not have
+            self._connection.execute(f"ALTER TABLE steps ADD COLUMN {name} DEFAULT 0")
 
 
 def _oldest_s(db: sqlite3.Connection, step_s: int) -> int | None:

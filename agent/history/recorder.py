@@ -21,8 +21,17 @@ from covey.io import call_errors
 from covey.io.logs import RepeatFilter
 from covey.io.thread_lanes import Lane, in_lane
 from covey.model.states import RestartCondition, TaskState
-from covey.model.updates.error_limits import RouteAnswers
-from covey.usage_metrics import OOM_KILLS, REQUESTS, RESTARTS, SERVER_ERRORS, STEPS_S, UsageMetric
+from covey.usage_metrics import (
+    ANSWERS,
+    OOM_KILLS,
+    REQUESTS,
+    RESPONSE_TIME,
+    RESTARTS,
+    SERVER_ERRORS,
+    STEPS_S,
+    ServiceTraffic,
+    UsageMetric,
+)
 from covey.v1.usage_pb2 import ReadUsageHistory, UsageSeries
 
 from .history_file import HistoryFile
@@ -61,10 +70,12 @@ class HistoryRecorder:
         if isinstance(event, ContainerExited | ProcessesKilled) and event.task_id in self._tasks.records:
             self._count_task(self._tasks.records[event.task_id], has_ended=isinstance(event, ContainerExited))
 
-    def count_answers(self, answers: Iterable[RouteAnswers]) -> None:
+    def count_answers(self, answers: Iterable[ServiceTraffic]) -> None:
         """Count what the node's proxy has answered."""
         for each in answers:
-            self._count(each.service_name, REQUESTS, each.requests)
+            self._count(each.service_name, REQUESTS, each.requests + each.refused)
+            self._count(each.service_name, ANSWERS, each.answers)
+            self._count(each.service_name, RESPONSE_TIME, each.answers_ms)
             self._count(each.service_name, SERVER_ERRORS, each.errors)
 
     async def run(self) -> None:

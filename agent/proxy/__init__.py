@@ -7,6 +7,9 @@
 * `paths`: its rules that normalize a path, find its route, and refuse spellings that would bypass limits.
 * `route_options`: the rules for the options of routes, which find a route's values in those maps.
 * `access`: its rules for allow lists and logins.
+* `client_rules`: its rules for deny lists, rate limits and maintenance.
+* `pages`: what visitors see during maintenance, or if no task is ready.
+* `tallies`: its rules that count refusals and response times.
 * `delivery`: what keeps a request from reaching two tasks, and ends it when task or client are gone.
 * `request_log`: the line for each request, the causes of errors, and which of them the node logs.
 * `state`: what a running HAProxy has, read from its answers.
@@ -16,7 +19,7 @@
 * `request_reader`: follows those lines, for that log and for `covey route logs`.
 * `traffic`: requests, errors and times by route.
 * `route_health`: decides from those counters, and from probes of tasks, which routes fail.
-* `answer_counter`: what those counters have gained, by service. The leader judges updates by that.
+* `answer_counter`: what those counters have gained, by service: for the history, and to judge updates.
 * `route_watcher`: reads the counters, makes the probes, and reports the faults and the answers.
 
 Rules:

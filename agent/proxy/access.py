@@ -12,7 +12,7 @@ from hashlib import sha256
 from typing import NamedTuple
 
 from covey import limits
-from covey.model.networks.tables import ServiceRow
+from covey.model.networks.tables import UNKNOWN_LOGIN, ServiceRow
 from covey.validation.access import is_secret_name
 
 ALLOWED = "allowed.map"
@@ -39,15 +39,17 @@ class RouteAccess(NamedTuple):
     @property
     def field(self) -> str:
         """What the map of routes has."""
-        return "|".join((self.owner, _list_name(self.subnets), self.login)) if self.owner else ""
+        return "|".join((self.owner, list_name(self.subnets), self.login)) if self.owner else ""
 
 
 def route_access(service: ServiceRow) -> RouteAccess:
     """Return the limits of a service's routes. Managers refuse an invalid name; here it becomes one that no login has."""
-    if not (service.allow_from or service.route_login):
+    has_rules = service.route_deny or service.route_rate_limit or service.maintenance
+    name = service.route_login.removeprefix(UNKNOWN_LOGIN if has_rules else "")
+    if not (service.allow_from or name):
         return RouteAccess()
-    login = service.route_login if not service.route_login or is_secret_name(service.route_login) else "?"
-    return RouteAccess(_short_digest(service.service_id), service.allow_from, login)
+    login = name if not name or is_secret_name(name) else UNKNOWN_LOGIN
+    return RouteAccess(short_digest(service.service_id), service.allow_from, login)
 
 
 def owner_of(field: str) -> str:
@@ -55,22 +57,24 @@ def owner_of(field: str) -> str:
     return field.partition("|")[0]
 
 
-def _short_digest(text: str) -> str:
+def short_digest(text: str) -> str:
+    """Return what stands for a text in maps."""
     return sha256(text.encode()).hexdigest()[:24]
 
 
-def _list_name(subnets: tuple[str, ...]) -> str:
-    return _short_digest(" ".join(subnets)) if subnets else ""
+def list_name(subnets: tuple[str, ...]) -> str:
+    """Return the name of a list in `ALLOWED`; empty for an empty one."""
+    return short_digest(" ".join(subnets)) if subnets else ""
 
 
-def allowed_entries(routes: Iterable[RouteAccess]) -> dict[str, str]:
+def allowed_entries(lists: Iterable[tuple[str, ...]]) -> dict[str, str]:
     """Return the map `ALLOWED`."""
-    return {key: "1" for subnets in {each.subnets for each in routes} for key in _keys(subnets)}
+    return {key: "1" for subnets in set(lists) for key in _keys(subnets)}
 
 
 @lru_cache(maxsize=limits.routes_max)  # whenever a task comes or goes, all lists are asked for
 def _keys(subnets: tuple[str, ...]) -> tuple[str, ...]:
-    name = _list_name(subnets)
+    name = list_name(subnets)
     return tuple(f"{name}/{prefix}" for subnet in subnets for prefix in _prefixes(subnet))
 
 
@@ -97,14 +101,18 @@ def login_entries(names: Set[str], sent: Mapping[str, str], loaded: Mapping[str,
 _TEXT = "content-type text/plain hdr x-content-type-options nosniff hdr cache-control no-store"
 _LOOPBACK = "127.0.0.0/8 ::1"
 
-ALLOW_RULES = f"""\
+READ_ACCESS = """\
     http-request set-var(txn.access,ifnotempty) var(txn.route),field(7,:)
     acl has_access var(txn.access) -m found
     http-request set-var(txn.allow_list,ifnotempty) var(txn.access),field(2,|) if has_access
     acl has_allow_list var(txn.allow_list) -m found
     # A load balancer with one socket for both families writes IPv4 as ::ffff:192.0.2.1.
-    http-request set-var(txn.digits) var(txn.client),hex,regsub('^0{{20}}FFFF',) if has_allow_list
-    http-request set-var(txn.length) var(txn.digits),length if has_allow_list
+    http-request set-var(txn.digits) var(txn.client),hex,regsub('^0{20}FFFF',) if has_allow_list || has_rules
+    http-request set-var(txn.length) var(txn.digits),length if has_allow_list || has_rules
+"""
+"""These follow `read_rules`, whose lists are in `ALLOWED` too."""
+
+ALLOW_RULES = f"""\
     acl is_allowed var(txn.allow_list),concat(/,txn.length,/),concat(,txn.digits),map_beg({ALLOWED}) -m found
     acl from_node src {_LOOPBACK}
     acl for_node var(txn.client) -m ip {_LOOPBACK}

@@ -1,32 +1,39 @@
 """Turns the proxy's counters into what each service's routes have answered since the last reading. Pure."""
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterable
 
-from covey.model.updates.error_limits import RouteAnswers
+from covey.usage_metrics import ServiceTraffic
 from covey.v1.route_traffic_pb2 import RouteTraffic
+
+from .state import RequestCounts
 
 
 class AnswerCounter:
     """The first reading gives nothing: HAProxy may be much older than this agent."""
 
     def __init__(self) -> None:
-        self._counts: dict[tuple[str, str], tuple[int, int]] | None = None
+        self._counts: dict[tuple[str, str], RequestCounts] | None = None
 
-    def count(self, traffic: Iterable[RouteTraffic]) -> tuple[RouteAnswers, ...]:
-        """Take a reading. Services without new requests or errors are left out."""
+    def count(self, traffic: Iterable[RouteTraffic]) -> tuple[ServiceTraffic, ...]:
+        """Take a reading. Services for which nothing has happened are left out."""
         before = self._counts
         self._counts = {
-            (each.service_name, each.host + each.path): (each.requests, each.server_errors)
+            (each.service_name, each.host + each.path): RequestCounts(
+                each.requests, 0, each.server_errors, each.refused, each.answers, each.answers_ms
+            )
             for each in traffic
         }
         if before is None:
             return ()
-        requests, errors = Counter[str](), Counter[str]()
+        gains = defaultdict[str, list[tuple[int, ...]]](list)
         for key, now in self._counts.items():
-            then = before.get(key, (0, 0))
-            if now[0] < then[0] or now[1] < then[1]:  # it counts from 0 again
-                then = 0, 0
-            requests[key[0]] += now[0] - then[0]
-            errors[key[0]] += now[1] - then[1]
-        return tuple(RouteAnswers(name, requests[name], errors[name]) for name in requests + errors)
+            then = before.get(key, RequestCounts())
+            is_reset = any(
+                a < b for a, b in zip(now[:-1], then[:-1], strict=True)
+            )  # only the time wraps around
+            if any(new := now if is_reset else now.since(then)):
+                gains[key[0]].append(
+                    (new.requests, new.server_errors, new.refused, new.answers, new.answers_ms)
+                )
+        return tuple(ServiceTraffic(name, *map(sum, zip(*each, strict=True))) for name, each in gains.items())

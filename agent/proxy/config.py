@@ -8,12 +8,15 @@ from hashlib import sha256
 from covey import limits
 from covey.model.specs import RouteSettings
 
-from .access import ALLOW_RULES, ALLOWED, LOGIN_RULES, LOGINS
+from .access import ALLOW_RULES, ALLOWED, LOGIN_RULES, LOGINS, READ_ACCESS
 from .client_address import CLIENT_RULES, PROXIED, TRUSTED
+from .client_rules import MAINTENANCE_RULES, PAGES, RATE_RULES, RATE_TABLES, deny_rules, read_rules
 from .delivery import BACKEND_DELIVERY, DELIVERY_DEFAULTS, DELIVERY_GLOBAL, DELIVERY_RULES, SCRIPT
-from .paths import ambiguity_rules, route_rules
+from .pages import UNAVAILABLE_DEFAULTS
+from .paths import ambiguity_rules, route_rules, rule_path_rules
 from .request_log import LOG_RULES, RINGS
 from .route_options import APPLY_OPTIONS, BACKEND_OPTIONS, READ_OPTIONS, STICKY
+from .tallies import TALLY_RULES, TALLY_TABLE
 
 CONFIG_FILE = "haproxy.cfg"
 EMPTY_ROOT = "empty"
@@ -28,7 +31,7 @@ BACKENDS = tuple(f"r{number}" for number in range(limits.routes_max))
 ROUTES = "routes.map"
 """From `HOST/PATH/` to a `RouteEntry`; the longest prefix wins. It has the key `FILLED` from its first change on.
 
-`paths` adds keys that begin with `~`.
+`paths` adds keys that begin with `~`, and `client_rules` some that begin with `@`.
 """
 FILLED = "/"
 CHALLENGES = "challenges.map"
@@ -39,7 +42,7 @@ CERTIFICATES = "certificates.list"
 READY = "ready.map"
 """It has the key `FILLED` while the process has all routes and logins, once it has got the certificates."""
 HEALTH_PATH = "/covey-health"
-MAPS = (ROUTES, CHALLENGES, TRUSTED, PROXIED, DIGESTS, STICKY, ALLOWED, LOGINS, READY)
+MAPS = (ROUTES, CHALLENGES, TRUSTED, PROXIED, DIGESTS, STICKY, ALLOWED, LOGINS, PAGES, READY)
 EMPTY_FILES = (*MAPS, CERTIFICATES)
 
 _GLOBAL = f"""\
@@ -70,7 +73,7 @@ _GLOBAL = f"""\
     timeout server {limits.proxy_silence_s}s
     timeout tunnel {limits.proxy_websocket_silence_s}s
     timeout client-fin 30s
-{DELIVERY_DEFAULTS}\
+{DELIVERY_DEFAULTS}{UNAVAILABLE_DEFAULTS}\
     # An idle client must not get an answer 408 that it takes for that of its next request.
     option http-ignore-probes
 """
@@ -119,14 +122,23 @@ def configuration(settings: RouteSettings, *, ipv6: bool) -> tuple[str, str]:
         LOG_RULES,
         CLIENT_RULES,
         _LOOK_UP,
+        TALLY_RULES,
         ambiguity_rules(ROUTES),
         READ_OPTIONS,
+        read_rules(ROUTES),
+        READ_ACCESS,
+        rule_path_rules(),
+        deny_rules(ROUTES),
         ALLOW_RULES,
         *_redirects(settings),
+        MAINTENANCE_RULES,
+        RATE_RULES,
         LOGIN_RULES,
         APPLY_OPTIONS,
         DELIVERY_RULES,
         "    use_backend %[var(txn.route),field(1,:)]\n\n",
+        RATE_TABLES,
+        TALLY_TABLE,
         *(f"backend {name}\n{BACKEND_DELIVERY}{BACKEND_OPTIONS}" for name in BACKENDS),
     ]
     text = "".join(parts)

@@ -52,18 +52,16 @@ DELIVERY_DEFAULTS = f"""\
     srvtcpka-cnt {_PROBES}
 """
 
-DELIVERY_RULES = f"""\
+DELIVERY_RULES = """\
     # An HTTP/2 connection to a task would stay as long as the client's. It would hold up a drain, and outlive its server.
     max-session-srv-conns 0
 .if version_before(3.0)
     acl has_more_body req.body_len,sub(txn.body_size) lt 0
     acl has_more_body req.fhdr(transfer-encoding) -m found
     http-request set-var(txn.body_size) req.fhdr(content-length)
-    http-request early-hint via "2 covey" if {{ fc_http_major eq 2 }} has_more_body
+    http-request early-hint via "2 covey" if { fc_http_major eq 2 } has_more_body
 .endif
-{_NEEDS_SCRIPT}
     http-request set-var(txn.sent_ms) date(0,ms)
-.endif
 """
 """These come last, for requests that go to a task."""
 

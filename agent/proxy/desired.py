@@ -15,6 +15,7 @@ from covey.model.states import EndpointState
 from covey.validation.routes import route_fault
 
 from .access import RouteAccess, route_access
+from .client_rules import ClientRules, client_rules
 
 
 class ServedRoute(NamedTuple):
@@ -24,6 +25,7 @@ class ServedRoute(NamedTuple):
     service_name: str
     servers: Mapping[str, str]
     access: RouteAccess
+    rules: ClientRules = ClientRules()
 
 
 class ServedRoutes(Struct, frozen=True):
@@ -63,8 +65,10 @@ def served_routes(table: NetworkTable) -> ServedRoutes | None:
             service.name,
             {} if route.redirect_host else dict(_server(row, route) for row in active[service.service_id]),
             route_access(service),
+            rules,
         )
         for service in services
+        for rules in [client_rules(service)]
         for route in service.routes
         if not route_fault(route)
     }

@@ -25,6 +25,7 @@ from covey.statemachine.backoff import Backoff
 from covey.v1.route_traffic_pb2 import ReadRouteLog, RouteLog, RouteTraffic
 
 from .access import LOGINS, login_entries
+from .client_rules import PAGES
 from .config import READY, ROUTES, configuration
 from .desired import ServedRoutes, reachable_tasks, served_routes
 from .io.haproxy_process import HaproxyProcess, ProxyFault, failed
@@ -323,6 +324,8 @@ class NodeProxy:
 
     async def _can_enforce(self, served: ServedRoutes) -> bool:
         """An HAProxy of an earlier release would serve a route with limits to everybody."""
+        if any(each.rules.owner for each in served.routes.values()):
+            return await asyncio.to_thread(self._api.has_map, PAGES)
         has_limits = any(each.access.owner for each in served.routes.values())
         return not has_limits or await asyncio.to_thread(self._api.has_map, LOGINS)
 

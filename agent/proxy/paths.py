@@ -126,6 +126,22 @@ def _refuse(condition: str) -> str:
 """
 
 
+def rule_path_rules() -> str:
+    """Return the rules that set `txn.rule_path` to the most lenient reading, if a service has rules for single paths.
+
+    So no other spelling gets past them. A path that has no single such reading is refused.
+    """
+    when, decoded = "has_rule_paths", _decoded(_UNRESERVED)
+    return "".join(
+        (
+            _set("rule_path", "var(txn.normal)", _replace("%(25)++", "%"), decoded, when=when),
+            _set("rule_path", "var(txn.rule_path)", _SLASHES, _PARAMETERS, "concat(/)", _TIDY, when=when),
+            _refuse(f"{when} {{ var(txn.rule_path) -m sub /../ }}"),
+            _refuse(f"{when} had_parent is_mixed"),
+        )
+    )
+
+
 def _check(routes: str, *steps: str, when: str = "") -> str:
     """Rules that note if one reading leads past limits."""
     when = f"has_limits {when}".rstrip()

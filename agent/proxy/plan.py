@@ -17,6 +17,7 @@ from covey.model.routing.routes import proxy_protocol_subnets
 
 from .access import ALLOWED, LOGINS, allowed_entries, login_entries, owner_of
 from .client_address import PROXIED, TRUSTED
+from .client_rules import PAGES, page_entries, path_entries
 from .config import BACKENDS, CERTIFICATES, CHALLENGES, DIGESTS, FILLED, READY, ROUTES
 from .desired import ServedRoutes
 from .paths import reading_entries
@@ -105,11 +106,13 @@ def plan_routes(
     before = {each.backend: each.before for each in state.routes.values()} | dict(counted)
     routes = {
         f"{key}/": str(
-            RouteEntry(backend, route.plain_http, before[backend], options_field(route), access.field)
+            RouteEntry(
+                backend, route.plain_http, before[backend], options_field(route), access.field, rules.field
+            )
         )
         for key, backend in backends.items()
-        for route, access in [(served.routes[key].route, served.routes[key].access)]
-    }
+        for route, _, _, access, rules in [served.routes[key]]
+    } | path_entries(each.rules for each in served.routes.values())
     admit, tidy = _plan_access(served, state, sent)
     sticky = {
         backend: served.routes[key].servers
@@ -133,14 +136,17 @@ def plan_routes(
 def _plan_access(
     served: ServedRoutes, state: ProxyState, sent: Mapping[str, str]
 ) -> tuple[list[ProxyChange], list[ProxyChange]]:
-    """Plan what comes before the routes change, and what after: a list or a login is there while a route names it."""
+    """Plan what comes before the routes change, and what after: a list, login or page is there while a route names it."""
     loaded = state.maps.get(LOGINS, {})
+    rules = {each.rules for each in served.routes.values()}
+    lists = [each.access.subnets for each in served.routes.values()]
     final = {
-        ALLOWED: allowed_entries(each.access for each in served.routes.values()),
+        ALLOWED: allowed_entries([*lists, *(subnets for each in rules for subnets in each.lists)]),
+        PAGES: page_entries(rules),
         LOGINS: login_entries(served.logins, sent, loaded),
     }
     both = {
-        ALLOWED: {**state.maps.get(ALLOWED, {}), **final[ALLOWED]},
+        **{name: {**state.maps.get(name, {}), **final[name]} for name in (ALLOWED, PAGES)},
         LOGINS: login_entries(served.logins | set(loaded.values()), sent, loaded),
     }
     return (

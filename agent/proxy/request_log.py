@@ -14,6 +14,7 @@ from covey.model.routing.routes import TASK_PROTOCOLS
 from covey.v1.route_traffic_pb2 import RouteRequest
 from covey.wording.route_requests import request_text
 
+from .client_rules import DENIED, IN_MAINTENANCE
 from .desired import endpoint_of
 
 REQUESTS, ERRORS = "requests", "errors"
@@ -31,10 +32,15 @@ LOG_RULES = f"""\
     log ring@{ERRORS} len {LINE_BYTES_MAX} local0 err
     option log-separate-errors
     option dontlognull
-    log-format "R {_OUTCOME} %Ta %[var(txn.client)] %s %HM %[var(txn.host)] %[var(txn.path)]"
+    log-format "R {_OUTCOME}%[var(txn.refusal)] %Ta %[var(txn.client)] %s %HM %[var(txn.host)] %[var(txn.path)]"
     error-log-format "E {_OUTCOME} %ci %[fc_err_str]"
 """
 """`E` is for connections and requests that fail before any rule has run."""
+
+_REFUSALS = {
+    DENIED: "the client's address is on the deny list",
+    IN_MAINTENANCE: "the service is in maintenance",
+}
 
 _CLIENT_LEFT = "the client disconnected"
 _NO_ANSWER = "the task's connection ended without a valid answer"
@@ -44,6 +50,7 @@ _OWN_ANSWERS = {
     401: "the login is missing or wrong",
     403: "the client's address is not allowed",
     404: "no route for this host and path",
+    429: "the client has exceeded the rate limit",
     503: "this node has not received its routes or logins yet",
 }
 # By HAProxy's termination state (its configuration manual, 8.5): who ended the request, and in which phase.
@@ -81,7 +88,7 @@ def parse_request(line: str, tasks: Mapping[str, str]) -> RouteRequest | None:
         return None
     server = "" if server.startswith("<") else server
     found.task = tasks.get(endpoint_of(server)) or ":".join(server.split("_")[1:3])
-    found.cause = _cause(state, found.status, server)
+    found.cause = _REFUSALS.get(state[2:]) or _cause(state[:2], found.status, server)
     if found.cause == _CLIENT_LEFT and state[1] != "D":
         found.status = 0  # HAProxy names one that nobody got
     return found

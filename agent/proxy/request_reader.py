@@ -5,11 +5,12 @@
 import asyncio
 import logging
 import time
-from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from itertools import islice
 from pathlib import Path
 
+from covey import limits
 from covey.v1.route_traffic_pb2 import ReadRouteLog, RouteLog, RouteRequest
 
 from .io.rings import follow_ring
@@ -49,7 +50,7 @@ class RequestReader:
             await anext(batches)  # first, so that nothing is missed between the two
             kept = await asyncio.to_thread(self._api.read_ring, ring) if self._api.is_listening() else []
             last = await asyncio.to_thread(list, islice(chosen(reversed(kept)), max(asked.tail, 0)))
-            yield RouteLog(requests=last[::-1])
+            yield RouteLog(requests=last[::-1], kept_since_ns=self._kept_since_ns(kept, asked))
             seen = set(kept)
             while asked.follow:
                 batch = await anext(batches)
@@ -57,12 +58,21 @@ class RequestReader:
                 if requests or batch.skipped:
                     yield RouteLog(requests=requests, skipped=batch.skipped)
 
+    def _kept_since_ns(self, kept: Sequence[str], asked: ReadRouteLog) -> int:
+        """A ring that is nearly full may have dropped lines. Each takes a few bytes more there."""
+        if not asked.since_ns or sum(map(len, kept)) < 0.9 * limits.proxy_log_bytes:
+            return 0
+        first_ns = next((each.at_ns for each in self._parse(kept)), 0)
+        return first_ns if first_ns > asked.since_ns else 0
+
     def _parse(self, lines: Iterable[str]) -> Iterator[RouteRequest]:
         tasks = self._tasks()
         return (found for line in lines if (found := parse_request(line, tasks)) is not None)
 
 
 def _is_asked(request: RouteRequest, asked: ReadRouteLog) -> bool:
+    if request.at_ns < asked.since_ns:
+        return False
     if asked.errors and not request.cause and request.status < 500:
         return False  # it was only sent to a second task, because the first did not accept the connection
     return asked.host in ("", request.host, f"*.{request.host.partition('.')[2]}")

@@ -13,7 +13,7 @@ from covey.io.waiting import aligned_s
 from covey.model.networks.tables import NetworkTable
 from covey.model.objects import RouteFault
 from covey.model.routing.route_faults import RouteFaultReason
-from covey.model.updates.error_limits import RouteAnswers
+from covey.usage_metrics import ServiceTraffic
 
 from .answer_counter import AnswerCounter
 from .desired import ServedRoute, served_routes
@@ -35,7 +35,7 @@ class RouteWatcher:
         self,
         proxy: Proxy,
         tables: Callable[[], Iterable[NetworkTable]],
-        answered: Callable[[tuple[RouteAnswers, ...]], None],
+        answered: Callable[[tuple[ServiceTraffic, ...]], None],
     ) -> None:
         self._proxy, self._tables, self._answered = proxy, tables, answered
         self._health, self._answers = RouteHealth(), AnswerCounter()

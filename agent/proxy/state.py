@@ -9,16 +9,26 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from .config import FILLED, ROUTES
+from .tallies import WRAP
 
+_ROUTE = re.compile(r"(r\d+):http(s?):(\d+):(\d+):(\d+):?([^:]*):?([^:]*):?([^:]*)(?::(\d+):(\d+):(\d+))?")
 _STREAM = re.compile(r" be=(\S+) srv=(\S+)")
 
 
 class RequestCounts(NamedTuple):
-    """What a backend has counted since HAProxy started."""
+    """What was counted for a backend since HAProxy started. The last three are `tallies`, which wrap around."""
 
     requests: int = 0
     client_errors: int = 0
     server_errors: int = 0
+    refused: int = 0
+    answers: int = 0
+    answers_ms: int = 0
+
+    def since(self, before: "RequestCounts") -> "RequestCounts":
+        """Return what was counted after an earlier reading of the same process."""
+        gained = [now - then for now, then in zip(self, before, strict=True)]
+        return RequestCounts(*(max(each, 0) for each in gained[:3]), *(each % WRAP for each in gained[3:]))
 
 
 class BackendFigures(NamedTuple):
@@ -32,7 +42,7 @@ class BackendFigures(NamedTuple):
 class RouteEntry(NamedTuple):
     """A value in the map of routes. `before` is what the backend had counted for earlier routes.
 
-    `options` are from `options_field`, and `access` is a `RouteAccess.field`.
+    `options` are from `options_field`, `access` is a `RouteAccess.field`, and `rules` a `ClientRules.field`.
     """
 
     backend: str
@@ -40,10 +50,14 @@ class RouteEntry(NamedTuple):
     before: RequestCounts
     options: str = ""
     access: str = ""
+    rules: str = ""
 
     def __str__(self) -> str:
         scheme = "http" if self.plain_http else "https"
-        return ":".join((self.backend, scheme, *map(str, self.before), self.options, self.access)).rstrip(":")
+        counts, tallies = map(str, self.before[:3]), map(str, self.before[3:] if any(self.before[3:]) else ())
+        return ":".join(
+            (self.backend, scheme, *counts, self.options, self.access, self.rules, *tallies)
+        ).rstrip(":")
 
 
 class ServerPhase(StrEnum):
@@ -89,11 +103,13 @@ def route_entries(routes: Mapping[str, str]) -> dict[str, RouteEntry]:
     """Parse the map of routes. Values that the agent has not written are left out, so that they are replaced."""
     return {
         key.removesuffix("/"): RouteEntry(
-            found[1], not found[2], RequestCounts(*map(int, found.groups()[2:5])), found[6], found[7]
+            found[1],
+            not found[2],
+            RequestCounts(*(int(each or 0) for each in found.group(3, 4, 5, 9, 10, 11))),
+            *found.group(6, 7, 8),
         )
         for key, value in routes.items()
-        if key != FILLED
-        and (found := re.fullmatch(r"(r\d+):http(s?):(\d+):(\d+):(\d+):?([^:]*):?([^:]*)", value))
+        if key != FILLED and (found := _ROUTE.fullmatch(value))
     }
 
 
@@ -124,11 +140,16 @@ def parse_servers(answer: str) -> dict[str, ServerState]:
     }
 
 
-def parse_backends(answer: str) -> dict[str, BackendFigures]:
-    """Parse `show stat` for backends."""
+def parse_backends(answer: str, tallies: Mapping[str, tuple[int, ...]] = {}) -> dict[str, BackendFigures]:
+    """Parse `show stat` for backends, and add their `tallies`."""
     return {
         row["pxname"]: BackendFigures(
-            RequestCounts(int(row["req_tot"]), int(row["hrsp_4xx"]), int(row["hrsp_5xx"])),
+            RequestCounts(
+                int(row["req_tot"]),
+                int(row["hrsp_4xx"]),
+                int(row["hrsp_5xx"]),
+                *tallies.get(row["pxname"], ()),
+            ),
             int(row["rtime"]),
             int(row["hrsp_other"]),
         )

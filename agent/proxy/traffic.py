@@ -5,8 +5,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from covey.metrics.family import MetricFamily, counter, gauge
 from covey.v1.route_traffic_pb2 import RouteTraffic
 
+from .client_rules import is_in_maintenance
 from .desired import ServedRoutes
-from .state import BackendFigures, RequestCounts, RouteEntry
+from .state import BackendFigures, RouteEntry
 
 
 def route_traffic(
@@ -15,9 +16,7 @@ def route_traffic(
     """Return the figures of the routes that HAProxy has, from those of their backends."""
     for key in sorted(entries.keys() & served.routes.keys()):
         each, (counts, response_ms, abandoned) = served.routes[key], backends[entries[key].backend]
-        own = RequestCounts(
-            *(max(now - then, 0) for now, then in zip(counts, entries[key].before, strict=True))
-        )
+        own = counts.since(entries[key].before)
         yield RouteTraffic(
             host=each.route.host,
             path=each.route.path,
@@ -27,6 +26,10 @@ def route_traffic(
             server_errors=own.server_errors,
             response_ms=response_ms if own.requests else 0,
             abandoned=abandoned,
+            refused=own.refused,
+            answers=own.answers,
+            answers_ms=own.answers_ms,
+            in_maintenance=is_in_maintenance(entries[key].rules),
         )
 
 
@@ -36,7 +39,7 @@ def route_families(traffic: Sequence[RouteTraffic]) -> Iterator[MetricFamily]:
     routes = {(each.host + each.path, each.service_name): each for each in traffic}
     yield counter(
         "covey_route_requests_total",
-        "Requests that this node's proxy has received for a route, without those that it redirected to HTTPS.",
+        "Requests that this node's proxy has received for a route, without those that it redirected or refused.",
         {key: each.requests for key, each in routes.items()},
         labels,
     )

@@ -29,7 +29,7 @@ from covey.model.states import (
 )
 from covey.model.templates.secret_variables import SECRET_ENV_LABEL, follow_secret_label
 from covey.parse import amounts, security
-from covey.parse.labelled_options import ALLOW_FROM, BACKUP_OPTIONS, DRAIN_TIME, ROUTE_LOGIN, STANDBY
+from covey.parse.labelled_options import ACCESS_OPTIONS, BACKUP_OPTIONS, DRAIN_TIME, ROUTE_LOGIN, STANDBY
 
 from .check import check_services, check_spec_names
 from .container_specs import container_spec, full_name, number_or
@@ -284,11 +284,7 @@ def _service(stack: Stack, key: str, name: str) -> model.ServiceSpec:
     )
     for labelled, text in service.labelled_options().items():
         spec = labelled.put(spec, labelled.parse(text) if text else labelled.labelled(deploy.labels))
-        if (
-            text
-            and labelled in (ALLOW_FROM, ROUTE_LOGIN, STANDBY, *BACKUP_OPTIONS)
-            and not labelled.parse(text)
-        ):
+        if text and labelled in (*ACCESS_OPTIONS, STANDBY, *BACKUP_OPTIONS) and not labelled.parse(text):
             spec = replace(
                 spec, labels={labelled.label: text, **spec.labels}
             )  # managers end it only on this word

@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from covey.errors import InvalidArgument
 from covey.model.quantity import duration_ns, size_bytes
-from covey.parse.labelled_options import ALLOW_FROM, PROTECTING_OPTIONS, ROUTE_LOGIN, option_like
+from covey.parse.labelled_options import ACCESS_OPTIONS, PROTECTING_OPTIONS, option_like
 
 from .problems import Path, Place, Problems
 from .scalars import as_text
@@ -146,7 +146,7 @@ def fields(item: StackItem, known: Mapping[str, Reader], no_effect: Mapping[str,
             if entry.node.value is not None:  # a key without a value is as good as none
                 with item.problems.collect(entry.place, entry.path):
                     found[key] = known[key](entry)
-            elif key in (ALLOW_FROM.key, ROUTE_LOGIN.key):
+            elif key in (each.key for each in ACCESS_OPTIONS):
                 problem = "there is no value; write one, or leave the key out to admit everybody"
                 item.problems.error(place, entry.path, problem)
             else:

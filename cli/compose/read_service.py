@@ -23,7 +23,9 @@ from covey.parse.labelled_options import (
     MAX_ERRORS,
     PLACE,
     ROUTE,
+    ROUTE_DENY,
     ROUTE_LOGIN,
+    ROUTE_RATE_LIMIT,
     SCHEDULE,
     STANDBY,
     TIME_LIMIT,
@@ -440,6 +442,12 @@ _ELSEWHERE: Mapping[str, Reader] = {
         "any to admit everybody",
     ),
     ROUTE_LOGIN.key: _no_switch(checked(ROUTE_LOGIN.parse), "the name of a secret"),
+    ROUTE_DENY.key: _no_switch(
+        checked(ROUTE_DENY.parse, lambda item: ",".join(texts(item))), "addresses or subnets"
+    ),
+    ROUTE_RATE_LIMIT.key: _no_switch(
+        checked(ROUTE_RATE_LIMIT.parse, lambda item: ",".join(texts(item))), "a limit such as 50/s"
+    ),
     ROUTE.key: _no_switch(
         checked(ROUTE.parse, lambda item: ",".join(texts(item)) or "none"), "a host name", "off"
     ),
@@ -477,6 +485,8 @@ def service(item: StackItem) -> tuple[ComposeService, dict[str, str | None]]:
         place=found.get(PLACE.key, ""),
         allow_from=found.get(ALLOW_FROM.key, ""),
         route_login=found.get(ROUTE_LOGIN.key, ""),
+        route_deny=found.get(ROUTE_DENY.key, ""),
+        route_rate_limit=found.get(ROUTE_RATE_LIMIT.key, ""),
     )
     of_files = _env_file(found["env_file"], complete.environment) if "env_file" in found else {}
     return complete, _with_values(item, of_files)

@@ -24,7 +24,9 @@ from covey.parse.labelled_options import (
     MAX_ERRORS,
     PLACE,
     ROUTE,
+    ROUTE_DENY,
     ROUTE_LOGIN,
+    ROUTE_RATE_LIMIT,
     SCHEDULE,
     STANDBY,
     TIME_LIMIT,
@@ -388,6 +390,8 @@ class ComposeService(ComposePart, frozen=True):
     unhealthy_action: str = field(default="", name=UNHEALTHY_ACTION.key)
     max_errors: str = field(default="", name=MAX_ERRORS.key)
     standby: str = field(default="", name=STANDBY.key)
+    route_deny: str = field(default="", name=ROUTE_DENY.key)
+    route_rate_limit: str = field(default="", name=ROUTE_RATE_LIMIT.key)
 
     @property
     def owner(self) -> str:
@@ -427,6 +431,8 @@ class ComposeService(ComposePart, frozen=True):
             BACKUP_DATABASE: self.backup_database,
             ALLOW_FROM: self.allow_from,
             ROUTE_LOGIN: self.route_login,
+            ROUTE_DENY: self.route_deny,
+            ROUTE_RATE_LIMIT: self.route_rate_limit,
             STANDBY: self.standby,
         }
 

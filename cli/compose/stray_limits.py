@@ -13,6 +13,7 @@ from covey.errors import InvalidArgument
 from covey.model.services.cron import next_instant_ns
 from covey.model.specs import Schedule
 from covey.parse.labelled_options import (
+    ACCESS_OPTIONS,
     ALLOW_FROM,
     AUTOSCALE,
     BACKUP,
@@ -31,7 +32,7 @@ from .tree import YamlNode
 
 _PREFIX = re.compile(r"x-|covey[.-]", re.IGNORECASE)
 _OWN_PREFIX = re.compile(r"(x-)?covey\b", re.IGNORECASE)
-_BY_NAME = {each.name: each for each in (ALLOW_FROM, ROUTE_LOGIN)}
+_BY_NAME = {each.name: each for each in ACCESS_OPTIONS}
 _BY_WORD = {
     "backup": BACKUP,
     "standby": STANDBY,

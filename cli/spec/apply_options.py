@@ -13,9 +13,16 @@ from covey.model.cluster_images import is_pinned_name
 from covey.model.specs import DnsConfig, HealthCheck, LogConfig, NodeSpec, PortConfig, ServiceSpec
 from covey.model.states import PublishMode, ServiceModeKind
 from covey.model.templates.secret_variables import follow_secret_label
-from covey.parse.labelled_options import BACKUP, LABELLED_OPTIONS, ROUTE, follow_labels
+from covey.parse.labelled_options import (
+    BACKUP,
+    LABELLED_OPTIONS,
+    ROUTE,
+    ROUTE_DENY,
+    ROUTE_RATE_LIMIT,
+    follow_labels,
+)
 
-from .fields import CAPABILITIES, LISTS, MAPS, PORTS, SCALARS, ListField
+from .fields import CAPABILITIES, LISTS, MAPS, NO_ENTRIES, PORTS, SCALARS, ListField
 from .option_conflicts import check_conflicts
 
 S = TypeVar("S", bound=msgspec.Struct)
@@ -106,9 +113,13 @@ def _with_labelled_options(
     """Set options by their flags or by their labels. A flag removes the label, which would say something else."""
     flags = {each: given[name] for each in LABELLED_OPTIONS if (name := each.name.replace("-", "_")) in given}
     removed = {option.label for option in flags}
-    if given.get("route_add") or given.get("route_rm"):  # these have changed the routes that the label gave
-        removed.add(ROUTE.label)
-        labels_before = {key: value for key, value in labels_before.items() if key != ROUTE.label}
+    for option in (ROUTE, ROUTE_DENY, ROUTE_RATE_LIMIT):
+        name = option.name.replace("-", "_")
+        if given.get(name + ADD) or given.get(
+            name + REMOVE
+        ):  # these have changed the list that the label gave
+            removed.add(option.label)
+            labels_before = {key: value for key, value in labels_before.items() if key != option.label}
     labels = {key: value for key, value in spec.labels.items() if key not in removed}
     spec = follow_labels(replace(spec, labels=labels), labels_before)
     for option, text in flags.items():
@@ -139,8 +150,11 @@ def _merged(option: str, present: dict[str, str], given: GivenOptions) -> dict[s
 
 def _entries(option: str, listed: ListField, present: Iterable[Any], given: GivenOptions) -> tuple[Any, ...]:
     removed = set(map(listed.key_of_removal, given.get(option + REMOVE, ())))
+    added = given.get(option + ADD, ())
+    if listed.may_be_emptied and NO_ENTRIES in added:
+        present, added = (), [each for each in added if each != NO_ENTRIES]
     kept = {listed.key(entry): entry for entry in present if removed.isdisjoint(listed.removed_by(entry))}
-    return tuple((kept | {listed.key(entry): entry for entry in given.get(option + ADD, ())}).values())
+    return tuple((kept | {listed.key(entry): entry for entry in added}).values())
 
 
 def _ports(present: Iterable[PortConfig], given: GivenOptions) -> tuple[PortConfig, ...]:

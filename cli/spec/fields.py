@@ -10,9 +10,12 @@ from typing import Any
 
 from covey.errors import Bug
 from covey.model.placement import constraint
+from covey.model.routing.client_rules import entry_path
 from covey.model.routing.routes import route_key
 from covey.model.specs import FileReference, ServiceSpec
 from covey.option import fields_of, leaves
+
+NO_ENTRIES = "none"
 
 _SET_AS_A_WHOLE = ("backup.", "autoscale.", "schedule.", "canary.", "error_limit.", "task.placement.rules.")
 _FIELDS = {
@@ -102,13 +105,14 @@ class ListField:
     key: Callable[[Any], Any] = _itself
     key_of_removal: Callable[[Any], Any] = _itself
     group: Callable[[Any], Any] | None = None
+    may_be_emptied: bool = False  # by the entry `NO_ENTRIES`
 
     def removed_by(self, entry: Any) -> tuple[Any, ...]:
         """Return the keys by which an entry can be removed."""
         return (self.key(entry), *([self.group(entry)] if self.group else []))
 
 
-_KEYS: dict[str, dict[str, Callable[[Any], Any]]] = {
+_KEYS: dict[str, dict[str, Any]] = {
     "env": {"key": lambda entry: entry.partition("=")[0]},
     "mount": {"key": lambda entry: entry.target},
     "secret": {"key": _name_and_target, "group": lambda entry: entry.name},
@@ -125,6 +129,8 @@ _KEYS: dict[str, dict[str, Callable[[Any], Any]]] = {
     "generic_resource": {"key": lambda entry: entry.kind},
     "network": {"key": lambda entry: entry.target},
     "route": {"key": route_key},
+    "route_deny": {"may_be_emptied": True},
+    "route_rate_limit": {"key": entry_path, "may_be_emptied": True},
     "depends_on": {"key": lambda entry: entry.service},
 }
 """The arguments of `ListField` for the lists whose entries are not their own key."""

@@ -3,11 +3,15 @@
 from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 
-from covey.model.objects import Part
+from covey.model.objects import Maintenance, Part
 from covey.model.route_certificates import CertificateStatus, status_text
 from covey.model.routing.routes import option_texts, route_settings, route_url
 from covey.model.specs import RouteSettings
 from covey.model.states import EndpointState
+from covey.v1 import control_pb2 as pb
+from covey.v1 import objects_pb2
+from covey.wire.codec import to_message
+from covey.wire.services import ControlService
 
 from .cluster import ClusterClient
 from .route_certificates import RouteCertificates
@@ -32,6 +36,7 @@ class RouteDetail(Part, frozen=True):
     certificate: CertificateStatus | None = None
     redirect_host: str = ""
     options: tuple[str, ...] = ()
+    in_maintenance: bool = False
 
     def certificate_text(self, now_ns: int) -> str:
         """Say where its certificate is from and when it ends, or what is wrong with it."""
@@ -59,6 +64,7 @@ def route_details(
             certificate=None if route.plain_http else certificates.get(route.host),
             redirect_host=route.redirect_host,
             options=tuple(option_texts(route)),
+            in_maintenance=each.service.maintenance is not None,
         )
         for each in services
         if not each.service.pending_delete
@@ -79,3 +85,12 @@ async def list_routes(cluster: ClusterClient) -> list[RouteDetail]:
                 healthy[row.service_id] = sum(each.state is EndpointState.ACTIVE for each in row.backends)
     certificates = await RouteCertificates(cluster.channel).statuses()
     return route_details(services, route_settings([await cluster.cluster()]), healthy, certificates)
+
+
+async def set_maintenance(
+    cluster: ClusterClient, service_id: str, maintenance: Maintenance | None
+) -> list[str]:
+    """Begin or replace the maintenance of a service's routes, or with None end it. Returns warnings."""
+    asked = None if maintenance is None else to_message(maintenance, objects_pb2.Maintenance)
+    request = pb.SetMaintenanceRequest(service_id=service_id, maintenance=asked)
+    return list((await cluster.channel.call(ControlService.set_maintenance, request)).warnings)

@@ -9,7 +9,7 @@ from covey import limits
 from covey.model.names import node_name
 from covey.model.objects import Node
 from covey.model.states import NodeState
-from covey.usage_metrics import DISK_FREE, EVENTS, STEPS_S, UsageMetric
+from covey.usage_metrics import ANSWERS, DISK_FREE, EVENTS, RESPONSE_TIME, STEPS_S, UsageMetric
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.usage_pb2 import ReadUsageHistory, UsageSeries
 from covey.wire.channel import Channel
@@ -39,9 +39,8 @@ class Usage:
 
     def has(self, metric: UsageMetric) -> bool:
         """Tell whether a metric was ever above 0. The free space of several disks is not added up."""
-        return not (metric is DISK_FREE and self.is_sum) and any(
-            metric.name in each.metrics for each in self._parts
-        )
+        name = (ANSWERS if metric is RESPONSE_TIME else metric).name
+        return not (metric is DISK_FREE and self.is_sum) and any(name in each.metrics for each in self._parts)
 
     @property
     def is_sum(self) -> bool:
@@ -86,7 +85,15 @@ class Usage:
         """Right for tasks that run side by side, and for one that moves to another node within a step."""
         return list(map(min, _added([each.sampled_ms for each in self._parts]), self._recorded_ms))
 
+    def _sums(self, metric: UsageMetric) -> list[int]:
+        found = [each.metrics[metric.name].sums for each in self._parts if metric.name in each.metrics]
+        return _added(found) if found else [0] * len(self._recorded_ms)
+
     def _columns(self, metric: UsageMetric) -> tuple[Sequence[int], Sequence[int], Sequence[float]]:
+        if metric is RESPONSE_TIME:  # each answer takes the place of a second
+            answers, sums = self._sums(ANSWERS), self._sums(metric)
+            slowest = [total / count if count else 0 for total, count in zip(sums, answers, strict=True)]
+            return [count * 1000 for count in answers], sums, slowest
         times_ms = self._recorded_ms if metric in EVENTS else self._sampled_ms
         values = [each.metrics[metric.name] for each in self._parts if metric.name in each.metrics]
         if not values:
@@ -113,13 +120,13 @@ class Usage:
             peak = max(peaks)
             place = peaks.index(peak) if peak else next(place for place, ms in enumerate(times_ms) if ms)
         total, period_s = sum(sums), _period_s(metric)
-        shown_total = 0 if metric.is_level else total / 1e6 if metric.unit == "percent" else total
+        shown_total = 0 if not metric.has_total else total / 1e6 if metric.unit == "percent" else total
         return UsagePoint(place, total / seconds / metric.scale, peak / period_s / metric.scale, shown_total)
 
 
 def _period_s(metric: UsageMetric) -> int:
     """The time of which a stored peak is the sum."""
-    return 1 if metric.is_level else limits.usage_history_period_s
+    return limits.usage_history_period_s if metric.has_total else 1
 
 
 def _added(columns: Sequence[Sequence[int]], add: Callable[[Iterable[int]], int] = sum) -> list[int]:

@@ -668,6 +668,18 @@ class NewerImage(Part, frozen=True):
     found_at_ns: int = 0
 
 
+class Maintenance(Part, frozen=True):
+    """The routes of a service answer 503, except to the clients in the subnets `allow_from`.
+
+    They send the HTML in `page`, or else a plain page with the text in `message`.
+    """
+
+    since_ns: int = 0
+    message: str = ""
+    page: str = ""
+    allow_from: tuple[str, ...] = ()
+
+
 class Service(Part, frozen=True):
     """A service. What was last asked for is in its current revision; during a `trial`, the stable one serves.
 
@@ -731,6 +743,8 @@ class Service(Part, frozen=True):
     restart_owed_ns: Annotated[int, Option(since=8)] = 0
     """A restart for a dependency's older data waits for an obstacle to pass. It is for tasks from before this time."""
     newer_image: Annotated[NewerImage | None, Option(since=9)] = None
+    maintenance: Annotated[Maintenance | None, Option(since=9)] = None
+    """It is in no revision, so no deploy or rollback changes it."""
 
 
 class Scaling(Part, frozen=True):
@@ -750,6 +764,8 @@ class DeployedProtections(Part, frozen=True):
     backup: str = ""
     dump: str = ""
     standby: str = ""
+    route_deny: str = ""
+    route_rate_limit: str = ""
 
 
 class Revision(Part, frozen=True):

@@ -42,6 +42,7 @@ class ProblemKind(StrEnum):
     SERVICE_ENDED = "service-ended"
     ROUTE_FAILING = "route-failing"
     ROUTE_CERTIFICATE = "route-certificate"
+    LONG_MAINTENANCE = "long-maintenance"
     DNS_RECORDS = "dns-records"
     NETWORK_BLOCKED = "network-blocked"
     DATA_SPLIT = "data-split"

@@ -593,6 +593,10 @@ class EndpointSpec(Spec, frozen=True):
     """
     route_login: Annotated[str, Option(since=4)] = ""
     """The name of the secret whose newest version has the users and passwords for its routes."""
+    route_deny: Annotated[tuple[str, ...], Option(since=9, managers_only=True)] = ()
+    """The clients that its routes refuse, each as `[PATH=]SUBNET` (`covey.model.routing.client_rules`)."""
+    route_rate_limit: Annotated[tuple[str, ...], Option(since=9, managers_only=True)] = ()
+    """How many requests its routes take from one client, each as `[PATH=]NUMBER/UNIT`."""
 
 
 class Dependency(Spec, frozen=True):

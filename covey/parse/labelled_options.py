@@ -20,7 +20,7 @@ from covey.model.states import UnhealthyAction
 from covey.model.templates.secret_variables import SECRET_ENV_LABEL
 from covey.model.volume_sharing import volume_sharing
 
-from .access import allow_list, login_name
+from .access import allow_list, deny_list, login_name, rate_limits
 from .autoscale import autoscale
 from .backup import backup_policy
 from .canary import canary
@@ -133,6 +133,14 @@ def _put_login(spec: ServiceSpec, name: str | None) -> ServiceSpec:
     return replace(spec, endpoint=replace(spec.endpoint, route_login=name or ""))
 
 
+def _put_deny_list(spec: ServiceSpec, entries: tuple[str, ...] | None) -> ServiceSpec:
+    return replace(spec, endpoint=replace(spec.endpoint, route_deny=entries or ()))
+
+
+def _put_rate_limits(spec: ServiceSpec, entries: tuple[str, ...] | None) -> ServiceSpec:
+    return replace(spec, endpoint=replace(spec.endpoint, route_rate_limit=entries or ()))
+
+
 def _put_schedule(spec: ServiceSpec, wanted: Schedule | None) -> ServiceSpec:
     if wanted is not None and spec.schedule is not None:
         wanted = replace(wanted, suspended=spec.schedule.suspended)
@@ -157,6 +165,8 @@ TIME_LIMIT: Final = LabelledOption(
 UNHEALTHY_ACTION: Final = LabelledOption("unhealthy-action", _unhealthy_action, _put_unhealthy_action)
 ALLOW_FROM: Final = LabelledOption("allow-from", allow_list, _put_allow_list)
 ROUTE_LOGIN: Final = LabelledOption("route-login", login_name, _put_login)
+ROUTE_DENY: Final = LabelledOption("route-deny", deny_list, _put_deny_list)
+ROUTE_RATE_LIMIT: Final = LabelledOption("route-rate-limit", rate_limits, _put_rate_limits)
 BACKUP: Final = LabelledOption(
     "backup", backup_policy, lambda spec, value: replace(spec, backup=value, no_backup=False)
 )
@@ -168,7 +178,8 @@ BACKUP_DATABASE: Final = LabelledOption(
 )
 STANDBY: Final = LabelledOption("standby", standby_ns, lambda spec, ns: replace(spec, standby_ns=ns or 0))
 BACKUP_OPTIONS: Final = (BACKUP, BACKUP_COMMAND, BACKUP_DATABASE)
-PROTECTING_OPTIONS: Final = (*BACKUP_OPTIONS, STANDBY, DATA_WAIT, VOLUME_SHARING, ALLOW_FROM, ROUTE_LOGIN)
+ACCESS_OPTIONS: Final = (ALLOW_FROM, ROUTE_LOGIN, ROUTE_DENY, ROUTE_RATE_LIMIT)
+PROTECTING_OPTIONS: Final = (*BACKUP_OPTIONS, STANDBY, DATA_WAIT, VOLUME_SHARING, *ACCESS_OPTIONS)
 """Data or security is at risk if one of these is meant, and has no effect."""
 LABELLED_OPTIONS: Final = (
     DATA_WAIT,
@@ -183,8 +194,7 @@ LABELLED_OPTIONS: Final = (
     ROUTE,
     TIME_LIMIT,
     UNHEALTHY_ACTION,
-    ALLOW_FROM,
-    ROUTE_LOGIN,
+    *ACCESS_OPTIONS,
     STANDBY,
     *BACKUP_OPTIONS,
 )
@@ -210,8 +220,9 @@ _BY_WORD: Final = {
 """The names of the options, and other words that people take for them."""
 
 _WORDS_FOR_LIMITS: Final = {
-    r"(route|ip)?(allow|deny|whitelist|blacklist|blocklist|restrict|sourcerange).*"
-    r"|ipfilter|(only|accept|permit)from": ALLOW_FROM,
+    r"(route|ip)?(allow|whitelist|restrict|sourcerange).*|ipfilter|(only|accept|permit)from": ALLOW_FROM,
+    r"(route|ip)?(deny|blacklist|blocklist).*": ROUTE_DENY,
+    r"(route)?ratelimit(s|ing)?|route(rate|limit)": ROUTE_RATE_LIMIT,
     r"(route|http)?(basic)?(auth|authbasic|authentication|login|htpasswd|password)s?"
     r"|route(user|login|auth|cred).*": ROUTE_LOGIN,
     r"backups?(schedule|cron|crontab)|scheduledbackups?": BACKUP,

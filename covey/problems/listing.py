@@ -60,6 +60,7 @@ FINDERS: tuple[Finder, ...] = (
     unattached.unattached_data,
     service_data.split_files,
     routes.failing,
+    routes.long_maintenance,
     routes.certificates,
     routes.address_records,
     routes.blocked_networks,

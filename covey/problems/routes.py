@@ -81,6 +81,24 @@ def _failing(service: Service, seen: Sequence[tuple[Node, RouteFault]], caused_b
     )
 
 
+def long_maintenance(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Find the services whose maintenance may have been forgotten."""
+    latest_ns = facts.now_ns - limits.maintenance_forgotten_s * 10**9
+    for service in facts.view.all(Service):
+        if service.maintenance and service.maintenance.since_ns <= latest_ns and not service.pending_delete:
+            yield ClusterProblem(
+                f"maintenance:{service.name}",
+                ProblemKind.LONG_MAINTENANCE,
+                ProblemSeverity.WARNING,
+                f"Service {service.name} is still in maintenance",
+                f"the routes of {service.name} have answered visitors with 503 since "
+                + minute_text(service.maintenance.since_ns),
+                f"end that with `covey service maintenance off {service.name}`",
+                began_at_ns=service.maintenance.since_ns,
+                service=service.name,
+            )
+
+
 def certificates(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     """Find the hosts that lack the certificate that they should have, or soon will, and records left in DNS."""
     yield from _left_records(facts)

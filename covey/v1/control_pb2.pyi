@@ -970,6 +970,20 @@ class PromoteServiceResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class SetMaintenanceRequest(_message.Message):
+    __slots__ = ("service_id", "maintenance")
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    MAINTENANCE_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    maintenance: _objects_pb2.Maintenance
+    def __init__(self, service_id: _Optional[str] = ..., maintenance: _Optional[_Union[_objects_pb2.Maintenance, _Mapping]] = ...) -> None: ...
+
+class SetMaintenanceResponse(_message.Message):
+    __slots__ = ("warnings",)
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class StartServiceRequest(_message.Message):
     __slots__ = ("service_id",)
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]

@@ -546,7 +546,7 @@ class Hold(_message.Message):
     def __init__(self, dependencies: _Optional[_Iterable[_Union[ChangedDependency, _Mapping]]] = ..., first_revision: _Optional[int] = ..., serving_revision_id: _Optional[str] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files", "error_watch", "lost_data", "known_warnings", "rewind", "restart_round", "skipped_rollback", "loading_until_ns", "restart_owed_ns", "newer_image")
+    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files", "error_watch", "lost_data", "known_warnings", "rewind", "restart_round", "skipped_rollback", "loading_until_ns", "restart_owed_ns", "maintenance", "newer_image")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -583,6 +583,7 @@ class Service(_message.Message):
     SKIPPED_ROLLBACK_FIELD_NUMBER: _ClassVar[int]
     LOADING_UNTIL_NS_FIELD_NUMBER: _ClassVar[int]
     RESTART_OWED_NS_FIELD_NUMBER: _ClassVar[int]
+    MAINTENANCE_FIELD_NUMBER: _ClassVar[int]
     NEWER_IMAGE_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
@@ -620,8 +621,9 @@ class Service(_message.Message):
     skipped_rollback: SkippedRollback
     loading_until_ns: int
     restart_owed_ns: int
+    maintenance: Maintenance
     newer_image: NewerImage
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ..., error_watch: _Optional[_Union[ErrorWatch, _Mapping]] = ..., lost_data: _Optional[_Iterable[_Union[LostData, _Mapping]]] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rewind: _Optional[_Union[DataRewind, _Mapping]] = ..., restart_round: _Optional[int] = ..., skipped_rollback: _Optional[_Union[SkippedRollback, _Mapping]] = ..., loading_until_ns: _Optional[int] = ..., restart_owed_ns: _Optional[int] = ..., newer_image: _Optional[_Union[NewerImage, _Mapping]] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ..., error_watch: _Optional[_Union[ErrorWatch, _Mapping]] = ..., lost_data: _Optional[_Iterable[_Union[LostData, _Mapping]]] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rewind: _Optional[_Union[DataRewind, _Mapping]] = ..., restart_round: _Optional[int] = ..., skipped_rollback: _Optional[_Union[SkippedRollback, _Mapping]] = ..., loading_until_ns: _Optional[int] = ..., restart_owed_ns: _Optional[int] = ..., maintenance: _Optional[_Union[Maintenance, _Mapping]] = ..., newer_image: _Optional[_Union[NewerImage, _Mapping]] = ...) -> None: ...
 
 class NewerImage(_message.Message):
     __slots__ = ("image", "instead_of", "digest", "found_at_ns")
@@ -634,6 +636,18 @@ class NewerImage(_message.Message):
     digest: str
     found_at_ns: int
     def __init__(self, image: _Optional[str] = ..., instead_of: _Optional[str] = ..., digest: _Optional[str] = ..., found_at_ns: _Optional[int] = ...) -> None: ...
+
+class Maintenance(_message.Message):
+    __slots__ = ("since_ns", "message", "page", "allow_from")
+    SINCE_NS_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    PAGE_FIELD_NUMBER: _ClassVar[int]
+    ALLOW_FROM_FIELD_NUMBER: _ClassVar[int]
+    since_ns: int
+    message: str
+    page: str
+    allow_from: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, since_ns: _Optional[int] = ..., message: _Optional[str] = ..., page: _Optional[str] = ..., allow_from: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SkippedRollback(_message.Message):
     __slots__ = ("revision_id", "at_ns", "reason")
@@ -876,18 +890,22 @@ class Revision(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., number: _Optional[int] = ..., restart_generation: _Optional[int] = ..., spec: _Optional[_Union[_specs_pb2.ServiceSpec, _Mapping]] = ..., author: _Optional[str] = ..., restores: _Optional[int] = ..., docker_wording: _Optional[str] = ..., scalings: _Optional[_Iterable[_Union[Scaling, _Mapping]]] = ..., unscaled_version: _Optional[int] = ..., unpromoted: _Optional[bool] = ..., abandoned: _Optional[bool] = ..., deploy: _Optional[int] = ..., strict_confinement: _Optional[bool] = ..., deployed_protections: _Optional[_Union[DeployedProtections, _Mapping]] = ...) -> None: ...
 
 class DeployedProtections(_message.Message):
-    __slots__ = ("allow_from", "route_login", "backup", "dump", "standby")
+    __slots__ = ("allow_from", "route_login", "backup", "dump", "standby", "route_deny", "route_rate_limit")
     ALLOW_FROM_FIELD_NUMBER: _ClassVar[int]
     ROUTE_LOGIN_FIELD_NUMBER: _ClassVar[int]
     BACKUP_FIELD_NUMBER: _ClassVar[int]
     DUMP_FIELD_NUMBER: _ClassVar[int]
     STANDBY_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_DENY_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_RATE_LIMIT_FIELD_NUMBER: _ClassVar[int]
     allow_from: str
     route_login: str
     backup: str
     dump: str
     standby: str
-    def __init__(self, allow_from: _Optional[str] = ..., route_login: _Optional[str] = ..., backup: _Optional[str] = ..., dump: _Optional[str] = ..., standby: _Optional[str] = ...) -> None: ...
+    route_deny: str
+    route_rate_limit: str
+    def __init__(self, allow_from: _Optional[str] = ..., route_login: _Optional[str] = ..., backup: _Optional[str] = ..., dump: _Optional[str] = ..., standby: _Optional[str] = ..., route_deny: _Optional[str] = ..., route_rate_limit: _Optional[str] = ...) -> None: ...
 
 class Scaling(_message.Message):
     __slots__ = ("at_ns", "before", "after", "reason")

@@ -21,7 +21,7 @@ class RouteTrafficList(_message.Message):
     def __init__(self, at_ns: _Optional[int] = ..., routes: _Optional[_Iterable[_Union[RouteTraffic, _Mapping]]] = ...) -> None: ...
 
 class RouteTraffic(_message.Message):
-    __slots__ = ("host", "path", "service_name", "requests", "client_errors", "server_errors", "response_ms", "abandoned")
+    __slots__ = ("host", "path", "service_name", "requests", "client_errors", "server_errors", "response_ms", "abandoned", "refused", "answers", "answers_ms", "in_maintenance")
     HOST_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
     SERVICE_NAME_FIELD_NUMBER: _ClassVar[int]
@@ -30,6 +30,10 @@ class RouteTraffic(_message.Message):
     SERVER_ERRORS_FIELD_NUMBER: _ClassVar[int]
     RESPONSE_MS_FIELD_NUMBER: _ClassVar[int]
     ABANDONED_FIELD_NUMBER: _ClassVar[int]
+    REFUSED_FIELD_NUMBER: _ClassVar[int]
+    ANSWERS_FIELD_NUMBER: _ClassVar[int]
+    ANSWERS_MS_FIELD_NUMBER: _ClassVar[int]
+    IN_MAINTENANCE_FIELD_NUMBER: _ClassVar[int]
     host: str
     path: str
     service_name: str
@@ -38,27 +42,35 @@ class RouteTraffic(_message.Message):
     server_errors: int
     response_ms: int
     abandoned: int
-    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., service_name: _Optional[str] = ..., requests: _Optional[int] = ..., client_errors: _Optional[int] = ..., server_errors: _Optional[int] = ..., response_ms: _Optional[int] = ..., abandoned: _Optional[int] = ...) -> None: ...
+    refused: int
+    answers: int
+    answers_ms: int
+    in_maintenance: bool
+    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., service_name: _Optional[str] = ..., requests: _Optional[int] = ..., client_errors: _Optional[int] = ..., server_errors: _Optional[int] = ..., response_ms: _Optional[int] = ..., abandoned: _Optional[int] = ..., refused: _Optional[int] = ..., answers: _Optional[int] = ..., answers_ms: _Optional[int] = ..., in_maintenance: _Optional[bool] = ...) -> None: ...
 
 class ReadRouteLog(_message.Message):
-    __slots__ = ("tail", "follow", "host", "errors")
+    __slots__ = ("tail", "follow", "host", "errors", "since_ns")
     TAIL_FIELD_NUMBER: _ClassVar[int]
     FOLLOW_FIELD_NUMBER: _ClassVar[int]
     HOST_FIELD_NUMBER: _ClassVar[int]
     ERRORS_FIELD_NUMBER: _ClassVar[int]
+    SINCE_NS_FIELD_NUMBER: _ClassVar[int]
     tail: int
     follow: bool
     host: str
     errors: bool
-    def __init__(self, tail: _Optional[int] = ..., follow: _Optional[bool] = ..., host: _Optional[str] = ..., errors: _Optional[bool] = ...) -> None: ...
+    since_ns: int
+    def __init__(self, tail: _Optional[int] = ..., follow: _Optional[bool] = ..., host: _Optional[str] = ..., errors: _Optional[bool] = ..., since_ns: _Optional[int] = ...) -> None: ...
 
 class RouteLog(_message.Message):
-    __slots__ = ("requests", "skipped")
+    __slots__ = ("requests", "skipped", "kept_since_ns")
     REQUESTS_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    KEPT_SINCE_NS_FIELD_NUMBER: _ClassVar[int]
     requests: _containers.RepeatedCompositeFieldContainer[RouteRequest]
     skipped: int
-    def __init__(self, requests: _Optional[_Iterable[_Union[RouteRequest, _Mapping]]] = ..., skipped: _Optional[int] = ...) -> None: ...
+    kept_since_ns: int
+    def __init__(self, requests: _Optional[_Iterable[_Union[RouteRequest, _Mapping]]] = ..., skipped: _Optional[int] = ..., kept_since_ns: _Optional[int] = ...) -> None: ...
 
 class RouteRequest(_message.Message):
     __slots__ = ("at_ns", "client", "method", "host", "path", "status", "size", "duration_ms", "task", "cause")

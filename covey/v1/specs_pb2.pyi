@@ -462,7 +462,7 @@ class PortConfig(_message.Message):
     def __init__(self, name: _Optional[str] = ..., protocol: _Optional[_Union[_types_pb2.Protocol, str]] = ..., target_port: _Optional[int] = ..., published_port: _Optional[int] = ..., publish_mode: _Optional[_Union[_types_pb2.PublishMode, str]] = ..., published_address: _Optional[str] = ..., mesh: _Optional[_Union[_types_pb2.MeshMode, str]] = ..., health_port: _Optional[int] = ...) -> None: ...
 
 class EndpointSpec(_message.Message):
-    __slots__ = ("mode", "ports", "drain_ns", "affinity", "linger_ns", "routes", "allow_from", "route_login")
+    __slots__ = ("mode", "ports", "drain_ns", "affinity", "linger_ns", "routes", "allow_from", "route_login", "route_deny", "route_rate_limit")
     MODE_FIELD_NUMBER: _ClassVar[int]
     PORTS_FIELD_NUMBER: _ClassVar[int]
     DRAIN_NS_FIELD_NUMBER: _ClassVar[int]
@@ -471,6 +471,8 @@ class EndpointSpec(_message.Message):
     ROUTES_FIELD_NUMBER: _ClassVar[int]
     ALLOW_FROM_FIELD_NUMBER: _ClassVar[int]
     ROUTE_LOGIN_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_DENY_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_RATE_LIMIT_FIELD_NUMBER: _ClassVar[int]
     mode: _types_pb2.EndpointMode
     ports: _containers.RepeatedCompositeFieldContainer[PortConfig]
     drain_ns: int
@@ -479,7 +481,9 @@ class EndpointSpec(_message.Message):
     routes: _containers.RepeatedCompositeFieldContainer[HttpRoute]
     allow_from: _containers.RepeatedScalarFieldContainer[str]
     route_login: str
-    def __init__(self, mode: _Optional[_Union[_types_pb2.EndpointMode, str]] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., drain_ns: _Optional[int] = ..., affinity: _Optional[_Union[_types_pb2.Affinity, str]] = ..., linger_ns: _Optional[int] = ..., routes: _Optional[_Iterable[_Union[HttpRoute, _Mapping]]] = ..., allow_from: _Optional[_Iterable[str]] = ..., route_login: _Optional[str] = ...) -> None: ...
+    route_deny: _containers.RepeatedScalarFieldContainer[str]
+    route_rate_limit: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, mode: _Optional[_Union[_types_pb2.EndpointMode, str]] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., drain_ns: _Optional[int] = ..., affinity: _Optional[_Union[_types_pb2.Affinity, str]] = ..., linger_ns: _Optional[int] = ..., routes: _Optional[_Iterable[_Union[HttpRoute, _Mapping]]] = ..., allow_from: _Optional[_Iterable[str]] = ..., route_login: _Optional[str] = ..., route_deny: _Optional[_Iterable[str]] = ..., route_rate_limit: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class HttpRoute(_message.Message):
     __slots__ = ("host", "path", "target_port", "plain_http", "sticky_cookie", "redirect_host", "hsts_ns", "strip_prefix", "timeout_ns", "no_acme", "protocol")

@@ -46,7 +46,7 @@ class EndpointRow(_message.Message):
     def __init__(self, endpoint_id: _Optional[str] = ..., number: _Optional[int] = ..., addresses: _Optional[_Iterable[str]] = ..., node_id: _Optional[str] = ..., vtep: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.EndpointState, str]] = ..., task_id: _Optional[str] = ..., task_name: _Optional[str] = ..., hostname: _Optional[str] = ..., service_id: _Optional[str] = ..., keeps_client_address: _Optional[bool] = ..., probed: _Optional[bool] = ..., node_down: _Optional[bool] = ..., closed: _Optional[bool] = ..., keeps_connections: _Optional[bool] = ..., abandoned: _Optional[bool] = ...) -> None: ...
 
 class ServiceRow(_message.Message):
-    __slots__ = ("service_id", "name", "aliases", "mode", "virtual_ips", "ports", "affinity", "routes", "route_settings", "allow_from", "route_login", "stack")
+    __slots__ = ("service_id", "name", "aliases", "mode", "virtual_ips", "ports", "affinity", "routes", "route_settings", "allow_from", "route_login", "stack", "route_deny", "route_rate_limit", "maintenance")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     ALIASES_FIELD_NUMBER: _ClassVar[int]
@@ -59,6 +59,9 @@ class ServiceRow(_message.Message):
     ALLOW_FROM_FIELD_NUMBER: _ClassVar[int]
     ROUTE_LOGIN_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_DENY_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_RATE_LIMIT_FIELD_NUMBER: _ClassVar[int]
+    MAINTENANCE_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     name: str
     aliases: _containers.RepeatedScalarFieldContainer[str]
@@ -71,7 +74,10 @@ class ServiceRow(_message.Message):
     allow_from: _containers.RepeatedScalarFieldContainer[str]
     route_login: str
     stack: str
-    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., aliases: _Optional[_Iterable[str]] = ..., mode: _Optional[_Union[_types_pb2.EndpointMode, str]] = ..., virtual_ips: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., affinity: _Optional[_Union[_types_pb2.Affinity, str]] = ..., routes: _Optional[_Iterable[_Union[_specs_pb2.HttpRoute, _Mapping]]] = ..., route_settings: _Optional[_Union[_specs_pb2.RouteSettings, _Mapping]] = ..., allow_from: _Optional[_Iterable[str]] = ..., route_login: _Optional[str] = ..., stack: _Optional[str] = ...) -> None: ...
+    route_deny: _containers.RepeatedScalarFieldContainer[str]
+    route_rate_limit: _containers.RepeatedScalarFieldContainer[str]
+    maintenance: _objects_pb2.Maintenance
+    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., aliases: _Optional[_Iterable[str]] = ..., mode: _Optional[_Union[_types_pb2.EndpointMode, str]] = ..., virtual_ips: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., affinity: _Optional[_Union[_types_pb2.Affinity, str]] = ..., routes: _Optional[_Iterable[_Union[_specs_pb2.HttpRoute, _Mapping]]] = ..., route_settings: _Optional[_Union[_specs_pb2.RouteSettings, _Mapping]] = ..., allow_from: _Optional[_Iterable[str]] = ..., route_login: _Optional[str] = ..., stack: _Optional[str] = ..., route_deny: _Optional[_Iterable[str]] = ..., route_rate_limit: _Optional[_Iterable[str]] = ..., maintenance: _Optional[_Union[_objects_pb2.Maintenance, _Mapping]] = ...) -> None: ...
 
 class PeerRow(_message.Message):
     __slots__ = ("node_id", "data_address", "tunnel_address", "keys", "generation")

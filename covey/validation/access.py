@@ -20,9 +20,9 @@ def is_secret_name(text: str) -> bool:
     return len(text) <= limits.name_length_chars_max and re.fullmatch(r"[A-Za-z0-9._-]+", text) is not None
 
 
-def check_access(spec: ServiceSpec) -> None:
-    """Check who may connect to a service, except for the secret of its login."""
-    subnets, most = spec.endpoint.allow_from, limits.allow_from_subnets_max
+def check_subnets(subnets: tuple[str, ...]) -> None:
+    """Check an allow list."""
+    most = limits.allow_from_subnets_max
     if len(subnets) > most:
         raise invalid(
             "allow-from", len(subnets), f"subnets are more than the maximum of {most}; use larger ones"
@@ -31,6 +31,11 @@ def check_access(spec: ServiceSpec) -> None:
         if (usual := _usual(text)) != text:
             raise invalid("allow-from", text, f"is not in its canonical form; write {usual}")
     check_unique("allow-from", subnets, "is given twice; give it once")
+
+
+def check_access(spec: ServiceSpec) -> None:
+    """Check who may connect to a service, except for the secret of its login."""
+    check_subnets(spec.endpoint.allow_from)
     if spec.endpoint.route_login and not is_secret_name(spec.endpoint.route_login):
         raise InvalidArgument(f"route-login: {NOT_A_NAME}", field="route-login")
     if spec.endpoint.route_login and spec.one_off is not None:

@@ -77,7 +77,7 @@ def route_fault(route: HttpRoute) -> str:
     """Say what is wrong with the host, the path or the options of a route, and what to do; empty if nothing is."""
     if problem := _host_problem(route.host, may_be_wildcard=True):
         return f"{route.host!r} {problem}"
-    if problem := _path_problem(route.path):
+    if problem := path_problem(route.path):
         return f"{route.path!r} {problem}"
     if problem := _value_problem(route) or _contradiction(route):
         return f"{route_key(route)}: {problem}"
@@ -141,7 +141,8 @@ def _host_problem(host: str, *, may_be_wildcard: bool) -> str:
     return ""
 
 
-def _path_problem(path: str) -> str:
+def path_problem(path: str) -> str:
+    """Say why a text is no path prefix, and what to do; empty if it is one."""
     first, *segments = path.split("/")
     if len(path) > limits.route_path_chars_max:
         return f"has more than {limits.route_path_chars_max} characters; use a shorter prefix"

@@ -28,6 +28,7 @@ from covey.parse.ports import FEWER_PORTS
 from .access import check_access
 from .autoscale import autoscale_doubts, check_autoscale
 from .backups import backup_doubts, backup_risks, check_backup
+from .client_rules import check_client_rules
 from .containers import check_container, log_doubts, log_file_doubts
 from .errors import (
     check_alias,
@@ -81,6 +82,7 @@ def check_service(
     _check_endpoint(spec.endpoint)
     _check_own_ports(spec.endpoint, vxlan_port, control_port)
     check_routes(spec)
+    check_client_rules(spec)
     check_access(spec)
     _check_dependencies(spec)
     check_one_off(spec)

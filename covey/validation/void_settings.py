@@ -12,7 +12,9 @@ from covey.parse.labelled_options import (
     ALLOW_FROM,
     BACKUP_OPTIONS,
     PROTECTING_OPTIONS,
+    ROUTE_DENY,
     ROUTE_LOGIN,
+    ROUTE_RATE_LIMIT,
     STANDBY,
     misspelled_labels,
 )
@@ -21,7 +23,10 @@ from .schedules import schedule_doubts
 
 _FOR_CONTAINERS = {
     ALLOW_FROM: "use `covey run --allow-from`, or publish the port only on 127.0.0.1",
-    ROUTE_LOGIN: "only services have routes; use `covey service create --route-login`",
+    **{
+        each: f"only services have routes; use `covey service create --{each.name}`"
+        for each in (ROUTE_LOGIN, ROUTE_DENY, ROUTE_RATE_LIMIT)
+    },
     STANDBY: "only services have standbys; use `covey service create --standby`",
     **dict.fromkeys(BACKUP_OPTIONS, ONLY_SERVICES),
 }

@@ -71,6 +71,7 @@ class ControlService:
     remove_service = Unary(pb.RemoveServiceRequest, pb.RemoveServiceResponse, OPERATORS)
     roll_back_service = Unary(pb.RollBackServiceRequest, pb.RollBackServiceResponse, DEPLOYERS)
     promote_service = Unary(pb.PromoteServiceRequest, pb.PromoteServiceResponse, DEPLOYERS)
+    set_maintenance = Unary(pb.SetMaintenanceRequest, pb.SetMaintenanceResponse, OPERATORS)
     stop_service = Unary(pb.StopServiceRequest, pb.StopServiceResponse, OPERATORS)
     start_service = Unary(pb.StartServiceRequest, pb.StartServiceResponse, OPERATORS)
     start_service_empty = Unary(pb.StartServiceEmptyRequest, pb.StartServiceEmptyResponse, OPERATORS)

@@ -4,14 +4,15 @@ from collections.abc import Iterator, Mapping
 
 from google.protobuf.message import Message
 
-from covey.feature_level import ENCRYPTION_SWITCH, Feature, needed_by_managers, newest
+from covey.feature_level import ENCRYPTION_SWITCH, MAINTENANCE, Feature, needed_by_managers, newest
 from covey.model.specs import ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec
-from covey.v1 import encryption_pb2
+from covey.v1 import control_pb2, encryption_pb2
 
 from .codec import from_message
 
 _FEATURES_OF_REQUESTS: Mapping[type[Message], Feature] = {
     encryption_pb2.SetEncryptionRequest: ENCRYPTION_SWITCH,
+    control_pb2.SetMaintenanceRequest: MAINTENANCE,
 }
 _SPECS = {kind.__name__: kind for kind in (ClusterSpec, NetworkSpec, NodeSpec, ServiceSpec, StoredFileSpec)}
 

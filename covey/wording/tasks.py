@@ -178,6 +178,8 @@ def replicas(detail: ServiceDetail) -> str:
         notes.append("waits for its data")
     if detail.service.stopped:
         notes.append("stopped")
+    if detail.service.maintenance is not None:
+        notes.append("in maintenance")
     return " ".join([f"{detail.running}/{detail.desired}", *([f"({', '.join(notes)})"] if notes else [])])
 
 

@@ -7,7 +7,19 @@ from covey.client.usage_history import Usage, UsageHistory
 from covey.model.names import node_name
 from covey.model.objects import Node
 from covey.model.quantity import counted, data_size, elapsed_text, first_few, memory_size
-from covey.usage_metrics import CPU, DISK_FREE, LIMITS, MEMORY, METRICS, OOM_KILLS, RESTARTS, UsageMetric
+from covey.usage_metrics import (
+    ANSWERS,
+    CPU,
+    DISK_FREE,
+    LIMITS,
+    MEMORY,
+    METRICS,
+    OOM_KILLS,
+    REQUESTS,
+    RESPONSE_TIME,
+    RESTARTS,
+    UsageMetric,
+)
 
 FIELD_HEADERS: Mapping[str, str] = {
     "Kind": "KIND",
@@ -20,6 +32,8 @@ FIELD_HEADERS: Mapping[str, str] = {
 }
 SUM_NOTE = "a peak of several nodes is the least that they used at once; it may have been higher"
 _GAP_NOTES = 5
+_SHOWN = [each for each in METRICS if each not in (ANSWERS, RESPONSE_TIME)]
+_SHOWN.insert(_SHOWN.index(REQUESTS) + 1, RESPONSE_TIME)
 
 
 def value_text(metric: UsageMetric, value: float) -> str:
@@ -31,13 +45,15 @@ def value_text(metric: UsageMetric, value: float) -> str:
             return data_size(value) if metric is DISK_FREE else memory_size(round(value))
         case "bytes/s":
             return f"{data_size(round(value, 1))}/s"
+        case "ms":
+            return f"{value / 1000:,.2f}s" if value >= 1000 else f"{round(value, 1 if value < 10 else 0):g}ms"
         case _:
             return f"{value:,.0f}/s" if value >= 100 else f"{round(value, 3):.3g}/s"
 
 
 def total_text(metric: UsageMetric, total: float) -> str:
-    """Format the increase of a counter; empty for a level."""
-    if metric.is_level:
+    """Format the increase of a counter; empty for other metrics."""
+    if not metric.has_total:
         return ""
     if metric is CPU:
         return elapsed_text(round(total * 1000))
@@ -49,10 +65,14 @@ def minute_text(at_s: int) -> str:
     return f"{datetime.fromtimestamp(at_s, UTC):%Y-%m-%d %H:%M}"
 
 
-def history_rows(kind: str, name: str, usage: Usage) -> Iterator[dict[str, str]]:
-    """Yield the cells for each metric that has figures, by the keys of `FIELD_HEADERS`."""
-    for metric in (each for each in _metrics(usage) if each not in LIMITS):
-        if point := usage.summary(metric):
+def history_rows(kind: str, usages: Mapping[str, Usage]) -> Iterator[dict[str, str]]:
+    """Yield cells by the keys of `FIELD_HEADERS`, metric by metric. The highest mean is first, or the fullest disk."""
+    has = {name: _metrics(usage) for name, usage in usages.items()}
+    for metric in (each for each in _SHOWN if each not in LIMITS):
+        points = {n: point for n in usages if metric in has[n] and (point := usages[n].summary(metric))}
+        for name, point in sorted(
+            points.items(), key=lambda each: each[1].mean, reverse=metric is not DISK_FREE
+        ):
             is_rare = metric in (RESTARTS, OOM_KILLS)  # a rate would say nothing
             mean, peak = ("" if is_rare else value_text(metric, each) for each in (point.mean, point.peak))
             cells = (kind, name, metric.title, mean, peak, minute_text(point.at_s))
@@ -116,11 +136,11 @@ def history_json(kind: str, name: str, usage: Usage) -> dict[str, object]:
 
 
 def _metrics(usage: Usage) -> list[UsageMetric]:
-    return [each for each in METRICS if each in (CPU, MEMORY) or usage.has(each)]
+    return [each for each in _SHOWN if each in (CPU, MEMORY) or usage.has(each)]
 
 
 def _figures(metric: UsageMetric, mean: float, peak: float, total: float) -> dict[str, float]:
-    return {"mean": round(mean, 4), "peak": round(peak, 4)} | ({} if metric.is_level else {"total": total})
+    return {"mean": round(mean, 4), "peak": round(peak, 4)} | ({"total": total} if metric.has_total else {})
 
 
 def _date(at_s: int) -> str:

@@ -19,9 +19,10 @@ _PLOTS = (
     ("Network", "", (metrics.RECEIVED, metrics.SENT), None),
     ("Disk", "", (metrics.READ, metrics.WRITTEN), None),
     ("Requests", "of routes", (metrics.REQUESTS, metrics.SERVER_ERRORS), None),
+    ("Response time", "until a task begins to answer", (metrics.RESPONSE_TIME,), None),
     ("Free disk", "", (metrics.DISK_FREE,), None),
 )
-_ONLY_IF_USED = (metrics.REQUESTS, metrics.DISK_FREE)
+_ONLY_IF_USED = (metrics.REQUESTS, metrics.RESPONSE_TIME, metrics.DISK_FREE)
 
 
 class UsageEvent(NamedTuple):

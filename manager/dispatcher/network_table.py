@@ -7,7 +7,7 @@ from covey.ids import SHORT_LENGTH
 from covey.model.names import service_dns_name, task_dns_name
 from covey.model.networks import network_options
 from covey.model.networks.addressing import is_ipv6
-from covey.model.networks.tables import EndpointRow, NetworkTable, PeerRow, ServiceRow
+from covey.model.networks.tables import UNKNOWN_LOGIN, EndpointRow, NetworkTable, PeerRow, ServiceRow
 from covey.model.networks.tunnels import tunnel_address
 from covey.model.objects import Cluster, ClusterVersion, Endpoint, Network, Node, Revision, Service, Task
 from covey.model.one_offs import follows_docker
@@ -26,7 +26,7 @@ from covey.model.states import (
 )
 from covey.model.templates.expansion import hostname_of
 from covey.model.updates.canaries import preview_name
-from covey.model.updates.stable_revision import stable_revision
+from covey.model.updates.stable_revision import current_revision, stable_revision
 from manager.store.lookup import find_cluster, is_single_node
 from manager.store.revisions import access_in_force
 from manager.store.view import BY_NETWORK, BY_ROUTED, View
@@ -111,7 +111,17 @@ class RowBuilder:
         row = replace(row, allow_from=merged(access.allow_from))
         if routes := spec.endpoint.routes:
             settings = route_settings(self._view.all(Cluster))
-            return replace(row, routes=routes, route_settings=settings, route_login=access.route_login)
+            asked = current_revision(self._view, service).spec.endpoint  # also while an update waits
+            has_rules = asked.route_deny or asked.route_rate_limit or service.maintenance
+            return replace(
+                row,
+                routes=routes,
+                route_settings=settings,
+                route_login=(UNKNOWN_LOGIN if has_rules else "") + access.route_login,
+                route_deny=asked.route_deny,
+                route_rate_limit=asked.route_rate_limit,
+                maintenance=service.maintenance,
+            )
         return row if row.ports else None
 
     def peer_row(self, node_id: str) -> PeerRow | None:

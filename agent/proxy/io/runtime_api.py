@@ -20,6 +20,7 @@ from ..state import (
     parse_referenced,
     parse_servers,
 )
+from ..tallies import TALLIES, parse_tallies
 
 PROXY_ANSWER_S = 5.0
 _COMMAND_BYTES_MAX = BUFFER_BYTES - 1_024  # a longer one gets an empty answer
@@ -83,15 +84,15 @@ class RuntimeApi:
 
     def read_backends(self, names: Collection[str]) -> dict[str, BackendFigures]:
         """Return the figures of backends."""
+        if not names:
+            return {}
+        tallies = parse_tallies(self.ask(f"show table {TALLIES}"))
         if len(names) > 100:  # each answer has a long head, so this is the shorter way
             wanted, lines = {"# pxname", *names}, self.ask("show stat -1 2 -1").splitlines()
-            found = parse_backends("\n".join(each for each in lines if each.partition(",")[0] in wanted))
+            answer = "\n".join(each for each in lines if each.partition(",")[0] in wanted)
         else:
-            found = (
-                parse_backends(self.ask(";".join(f"show stat {name} 2 -1" for name in names)))
-                if names
-                else {}
-            )
+            answer = self.ask(";".join(f"show stat {name} 2 -1" for name in names))
+        found = parse_backends(answer, tallies)
         if missing := [name for name in names if name not in found]:
             raise Unavailable(f"HAProxy does not list the backend {missing[0]}")
         return {name: found[name] for name in names}
@@ -125,7 +126,7 @@ class RuntimeApi:
 def _payloads(lines: Iterable[bytes]) -> Iterator[bytes]:
     payload = b""
     for line in lines:
-        if len(payload) > _COMMAND_BYTES_MAX // 2:
+        if payload and len(payload) + len(line) > _COMMAND_BYTES_MAX // 2:
             yield payload
             payload = b""
         payload += line

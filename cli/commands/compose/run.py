@@ -132,7 +132,8 @@ def _scope(key: str, options: dict[str, Any]) -> DeployScope:
 def _spec(service: ServiceSpec, options: dict[str, Any]) -> ServiceSpec:
     base = like(marked_service(service, StackMaker.COMPOSE), mounts=True)
     if options["service_ports"]:
-        base = replace(base, endpoint=replace(service.endpoint, routes=(), route_login=""))
+        ports = replace(service.endpoint, routes=(), route_login="", route_deny=(), route_rate_limit=())
+        base = replace(base, endpoint=ports)
     chosen = flattened(given_options(options)) | {"mount": options["volume"]}
     if chosen.get("publish"):
         base = ALLOW_FROM.put(base, service.endpoint.allow_from)

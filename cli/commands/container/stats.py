@@ -4,6 +4,7 @@ import json
 import re
 import time
 from collections.abc import Callable, Sequence
+from itertools import groupby
 
 import click
 from msgspec.structs import asdict
@@ -39,6 +40,9 @@ from covey.wording.usage import FIELD_HEADERS, usage_fields, usage_table
     help="Print the history of services since this time: 12h or 7d ago, or a date such as "
     "2030-01-31T12:00:00Z. Without a service, also that of the nodes and the cluster.",
 )
+@click.option(
+    "--until", help="End the history at this time, which is written like that of --since. [default: now]"
+)
 @output_format
 @no_trunc
 @click.pass_obj
@@ -47,6 +51,7 @@ def stats(
     targets: tuple[str, ...],
     no_stream: bool,
     since: str | None,
+    until: str | None,
     form: str | ListTemplate,
     no_trunc: bool,
 ) -> None:
@@ -54,16 +59,15 @@ def stats(
 
     The table is refreshed each second. One busy processor is 100 %. JSON has one line for each task.
 
-    With --since, the table has the mean, the peak and the time of the peak, and JSON has one line with all points for
-    each service or node.
+    With --since, the table has the mean, the peak and the time of the peak. It goes metric by metric, with the highest
+    mean first. JSON has one line with all points for each service or node.
     """
     if since is not None:
-        now_ns = time.time_ns()
-        since_ns = as_usage_error(lambda: amounts.since_ns(_days_as_hours(since), now_ns))
-        if since_ns > now_ns:
-            raise click.UsageError(f"--since {since!r} is in the future; a date without a zone is in UTC")
-        run(lambda: _print_history(host, targets, since_ns // 10**9, now_ns // 10**9, form))
+        since_s, until_s = _range_s(since, until)
+        run(lambda: _print_history(host, targets, since_s, until_s, form))
         return
+    if until is not None:
+        raise click.UsageError("--until ends the history, which needs a beginning; add --since")
 
     def text(figures: Sequence[TaskUsage]) -> str:
         if isinstance(form, ListTemplate):
@@ -86,6 +90,21 @@ def stats(
                 await watch.stop()
 
     run(work)
+
+
+def _range_s(since: str, until: str | None) -> tuple[int, int]:
+    now_ns = time.time_ns()
+    since_ns = as_usage_error(lambda: amounts.since_ns(_days_as_hours(since), now_ns))
+    if since_ns > now_ns:
+        raise click.UsageError(f"--since {since!r} is in the future; a date without a zone is in UTC")
+    if until is None:
+        return since_ns // 10**9, now_ns // 10**9
+    until_ns = as_usage_error(lambda: amounts.since_ns(_days_as_hours(until), now_ns))
+    if until_ns <= since_ns:
+        raise click.UsageError(
+            f"--until {until!r} is not after --since {since!r}; a duration means so long ago"
+        )
+    return since_ns // 10**9, min(until_ns - 1, now_ns) // 10**9  # without the step that begins then
 
 
 def _days_as_hours(text: str) -> str:
@@ -119,7 +138,11 @@ async def _print_history(
         shown.append(("cluster", "", history.total))
         shown += [("node", node_name(n), history.nodes[n.id]) for n in nodes if n.id in history.nodes]
     shown += [("service", name, usage) for name, usage in history.services.items()]
-    rows = (row for each in shown for row in wording.history_rows(*each))
+    rows = (
+        row
+        for kind, group in groupby(shown, lambda each: each[0])
+        for row in wording.history_rows(kind, {name: usage for _, name, usage in group})
+    )
     if isinstance(form, ListTemplate):
         click.echo(form.render((Fields(**row) for row in rows), wording.FIELD_HEADERS), nl=False)
     elif form == "json":

@@ -76,6 +76,10 @@ def list_(host: Host, filters: Filters, form: str | ListTemplate) -> None:
         headers = _HEADERS | ({"Options": "OPTIONS"} if any(each.options for each in shown) else {})
         rows = ([fields[name] for name in headers] for fields in map(_fields, shown))
         echo(text.table(tuple(headers.values()), rows))
+        closed = dict.fromkeys(each.service for each in shown if each.in_maintenance)
+        print_notes(
+            f"{each} is in maintenance; `covey service maintenance off {each}` ends that" for each in closed
+        )
         print_notes([*certificate_notes(shown), *notes])
 
 

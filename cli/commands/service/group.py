@@ -48,6 +48,7 @@ _LAZY = {
     "scale": LazyCommand("service.start_stop", "Change the number of replicas of one or more services."),
     "stop": LazyCommand("service.start_stop", "Stop all tasks of one or more services."),
     "start": LazyCommand("service.start_stop", "Start one or more stopped services."),
+    "maintenance": LazyCommand("service.maintenance", "Show visitors a maintenance page, or the site again."),
     "recover": LazyCommand("service.recover", "Bring back the data of a service from its standby or backup."),
     "restart": LazyCommand("service.start_stop", "Restart one or more services."),
 }

@@ -9,7 +9,7 @@ from typing import Annotated
 
 from msgspec import msgpack
 
-from covey.model.objects import ClusterVersion, Part, TunnelKey
+from covey.model.objects import ClusterVersion, Maintenance, Part, TunnelKey
 from covey.model.specs import HttpRoute, PortConfig, RouteSettings
 from covey.model.states import Affinity, EndpointMode, EndpointState
 from covey.option import Option
@@ -62,9 +62,19 @@ class ServiceRow(Part, frozen=True):
     allow_from: Annotated[tuple[str, ...], Option(since=4)] = ()
     """On the ingress network, the allow list in force; empty for everybody. IPv4 first, and no two subnets overlap."""
     route_login: Annotated[str, Option(since=4)] = ""
-    """The name of the login that its routes ask for."""
+    """The name of the login that its routes ask for. See `UNKNOWN_LOGIN`."""
     stack: Annotated[str, Option(since=7)] = ""
     """Not on the ingress network: its stack, whose tasks get its names before equal ones of others."""
+    route_deny: Annotated[tuple[str, ...], Option(since=9)] = ()
+    route_rate_limit: Annotated[tuple[str, ...], Option(since=9)] = ()
+    maintenance: Annotated[Maintenance | None, Option(since=9)] = None
+
+
+UNKNOWN_LOGIN = "?"
+"""Stands before the `route_login` of a row with a deny list, a rate limit or a maintenance.
+
+An agent of the last release would ignore those. It takes this for a login that it lacks, and so answers 503.
+"""
 
 
 class PeerRow(Part, frozen=True):

@@ -78,6 +78,7 @@ def own_networking(spec: ServiceSpec) -> str:
         "routes": endpoint.routes,
         "an allow list": endpoint.allow_from,
         "a login for routes": endpoint.route_login,
+        "a deny list or a rate limit": endpoint.route_deny or endpoint.route_rate_limit,
         "DNS settings": container.dns not in (None, DnsConfig()),
         "a host name": container.hostname,
         "extra hosts": container.hosts,

@@ -5,5 +5,7 @@
 * `closed_routes`: routes to ports on which tasks do not listen.
 * `route_faults`: routes whose requests fail.
 * `access`: who may reach published ports and routes.
+* `client_rules`: the deny list and the rate limits of routes.
+* `maintenance_page`: a user's page as proxies send it.
 * `address_records`: the records that point names at the nodes.
 """

@@ -6,8 +6,9 @@ from covey.model.names import listed, node_name
 from covey.model.networks import network_options
 from covey.model.objects import Cluster, Network, Node, Service
 from covey.model.routing.access import Access, access_of, admitted_anew
-from covey.model.routing.routes import route_key, uses_ingress
-from covey.model.specs import ServiceSpec, StoredFileSpec
+from covey.model.routing.client_rules import is_within, split_entry
+from covey.model.routing.routes import published_tcp_ports, route_key, routed_ports, uses_ingress
+from covey.model.specs import EndpointSpec, ServiceSpec, StoredFileSpec
 from covey.model.states import FileKind, NodeState
 from covey.model.updates.stable_revision import current_revision
 from manager.store.revisions import access_in_force
@@ -61,6 +62,7 @@ def _gaps(view: View, spec: ServiceSpec) -> Iterator[str]:
             yield f"the password for {listed(plain)} is sent unencrypted; leave out the http:// prefix"
         if endpoint.ports and not endpoint.allow_from:
             yield "its published ports do not require a password; remove them, or limit them with --allow-from"
+    yield from _void_rules(endpoint)
     if access_of(spec) == Access():
         return
     if uses_ingress(endpoint) and not all(each.spec.closed_ingress for each in view.all(Cluster)):
@@ -77,12 +79,33 @@ def _gaps(view: View, spec: ServiceSpec) -> Iterator[str]:
                 )
 
 
+def _void_rules(endpoint: EndpointSpec) -> Iterator[str]:
+    rules = {"deny list": endpoint.route_deny, "rate limit": endpoint.route_rate_limit}
+    for noun, entries in ((noun, entries) for noun, entries in rules.items() if entries):
+        if not endpoint.routes:
+            yield f"its {noun} has no effect until it has a route"
+            continue
+        for path in dict.fromkeys(split_entry(each)[0] for each in entries):
+            if not any(is_within(path, each.path) or is_within(each.path, path) for each in endpoint.routes):
+                yield f"its {noun} for {path} has no effect, because none of its routes has that path"
+        if routed_ports(endpoint) & published_tcp_ports(endpoint) and not endpoint.allow_from:
+            yield f"its {noun} does not apply to its published ports; remove them, or limit them with --allow-from"
+
+
 def access_notes(view: View, service: Service) -> list[str]:
     """Say who is admitted now, and who after the trial or the hold."""
     spec, access = current_revision(view, service).spec, access_in_force(view, service)
     notes = [_admitted(access)] if access != Access() else []
     if access_of(spec) != access:
         notes.append(f"once its update continues, {_admitted(access_of(spec))}")
+    if denied := spec.endpoint.route_deny:
+        notes.append(f"its routes deny {listed(denied)}")
+    if rates := spec.endpoint.route_rate_limit:
+        notes.append(f"its routes limit each client to {listed(rates)}")
+    if service.maintenance is not None:
+        notes.append(
+            f"its routes are in maintenance; `covey service maintenance off {service.name}` ends that"
+        )
     return notes
 
 

@@ -67,6 +67,7 @@ from manager.store.view import BY_INGRESS, BY_NAME, BY_SERVICE, View
 
 from .host_names import with_lasting_host_name
 from .kept_protections import with_replaced_labels
+from .route_rules import require_client_rules
 from .sidecars import check_pair
 
 
@@ -109,6 +110,7 @@ def put_service(
 def _admit(draft: Draft, spec: ServiceSpec, before: ServiceSpec | None, together: Container[str]) -> None:
     """Check a new spec, and claim what it needs."""
     check_effective(spec, before)
+    require_client_rules(draft, spec, before)
     check_feasible(draft, spec, before)
     claim_endpoint(draft, spec, before, together)
     require_login(draft, spec, before)

@@ -15,6 +15,7 @@ from covey.errors import FailedPrecondition
 from covey.model.names import listed
 from covey.model.objects import DeployedProtections, Revision, Service
 from covey.model.placement.sidecars import has_owner_by_hand, owner_command
+from covey.model.routing.routes import route_key
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import stack_of
 from covey.model.standbys import covered_mounts
@@ -23,10 +24,12 @@ from covey.model.updates.stable_revision import current_revision
 from covey.protections import (
     ALLOW_LIST,
     BACKUPS,
+    DENY_LIST,
     DUMP,
     ENDED,
     LOGIN,
     PROTECTIONS,
+    RATE_LIMIT,
     STANDBY,
     ProtectingSetting,
     differing,
@@ -172,8 +175,14 @@ def _ports(spec: ServiceSpec) -> set[str]:
     return {f"port {each.published_port}/{each.protocol.name.lower()}" for each in ports}
 
 
+def _routes(spec: ServiceSpec) -> set[str]:
+    return {f"route {route_key(each)}" for each in spec.endpoint.routes}
+
+
 _COVERED: Mapping[ProtectingSetting, Callable[[ServiceSpec], set[str]]] = {
     ALLOW_LIST: _ports,
+    DENY_LIST: _routes,
+    RATE_LIMIT: _routes,
     BACKUPS: lambda spec: {f"volume {each.source}" for each in saved_mounts(spec)},
     STANDBY: lambda spec: {f"volume {each.source}" for each in covered_mounts(spec)},
 }
@@ -182,7 +191,7 @@ _COVERED: Mapping[ProtectingSetting, Callable[[ServiceSpec], set[str]]] = {
 def unprotected_moves(
     before: Mapping[str, ServiceSpec], after: Mapping[str, ServiceSpec], written: Iterable[str]
 ) -> Iterator[FailedPrecondition]:
-    """Yield a refusal for each protection that a port or a volume loses by going to another service.
+    """Yield a refusal for each protection that a port, a route or a volume loses by going to another service.
 
     That is what happens when a service is renamed. `before` and `after` have all services of the stack, by name.
     """

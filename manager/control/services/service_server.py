@@ -13,12 +13,12 @@ from covey.errors import FailedPrecondition, NotFound, Unavailable
 from covey.feature_level import FEATURE_LEVEL
 from covey.io.waiting import give_way
 from covey.model import difference
-from covey.model.objects import Network, Node, Revision, Service, Task
+from covey.model.objects import Maintenance, Network, Node, Revision, Service, Task
 from covey.model.specs import ServiceSpec
 from covey.model.updates.stable_revision import current_revision, stable_revision
 from covey.v1 import control_pb2 as pb
 from covey.v1 import specs_pb2
-from covey.wire.codec import to_message
+from covey.wire.codec import from_message, to_message
 from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ControlService
 from manager.control.diagnostics.explainer import Explainer
@@ -44,6 +44,7 @@ from .change_warnings import rollback_warnings
 from .kept_protections import kept_by_rollback
 from .notes import kept_replicas_warnings
 from .route_notes import route_warnings
+from .route_rules import set_maintenance
 from .spec_checker import FindImageVolumes, ResolveImage, SpecChecker
 
 WATCH_BATCH_MS = 50
@@ -84,6 +85,7 @@ class ServiceServer:
             bind(ControlService.remove_service, self._remove_service),
             bind(ControlService.roll_back_service, self._roll_back_service),
             bind(ControlService.promote_service, self._promote_service),
+            bind(ControlService.set_maintenance, self._set_maintenance),
             bind(ControlService.stop_service, self._stop_service),
             bind(ControlService.start_service, self._start_service),
             bind(ControlService.start_service_empty, self._start_service_empty),
@@ -230,6 +232,17 @@ class ServiceServer:
             )
         )
         return pb.PromoteServiceResponse()
+
+    async def _set_maintenance(
+        self, request: pb.SetMaintenanceRequest, caller: Caller
+    ) -> pb.SetMaintenanceResponse:
+        asked = from_message(request.maintenance, Maintenance) if request.HasField("maintenance") else None
+        warnings = await self._store.update(
+            lambda draft: set_maintenance(
+                draft, changes.get_service(draft, request.service_id), asked, time.time_ns()
+            )
+        )
+        return pb.SetMaintenanceResponse(warnings=warnings)
 
     async def _stop_service(self, request: pb.StopServiceRequest, caller: Caller) -> pb.StopServiceResponse:
         await self._check_confirmed(

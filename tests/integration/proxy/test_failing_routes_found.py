@@ -7,7 +7,7 @@ import pytest
 
 from agent.proxy.route_watcher import RouteWatcher
 from covey.model.objects import RouteFault
-from covey.model.updates.error_limits import RouteAnswers
+from covey.usage_metrics import ServiceTraffic
 from tests.support.routes.proxy_bed import PORT, ProxyBed, route, table_of
 from tests.support.waiting import wait_until
 
@@ -30,7 +30,7 @@ def test_a_dead_route_is_named_although_its_clients_leave_before_the_answer(bed:
 
 
 def test_requests_from_before_the_agent_are_not_counted_although_it_takes_over_late(bed: ProxyBed) -> None:
-    table, answers = table_of({"shop": ([route("plain.test", plain_http=True)], [1])}), list[RouteAnswers]()
+    table, answers = table_of({"shop": ([route("plain.test", plain_http=True)], [1])}), list[ServiceTraffic]()
     bed.start_tasks(1)
     bed.apply(table)
     for _ in range(5):
@@ -44,4 +44,4 @@ def test_requests_from_before_the_agent_are_not_counted_although_it_takes_over_l
     assert answers == []
     bed.client.get("http://plain.test")
     wait_until("the new request", lambda: bed.wait(watcher.check) or answers)
-    assert answers == [RouteAnswers("shop", 1, 0)]
+    assert [each[:-1] for each in answers] == [("shop", 1, 0, 0, 1)]

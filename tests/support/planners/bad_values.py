@@ -51,6 +51,8 @@ BAD: dict[str, object] = {
     "depends_on[].condition": None,  # each is possible
     "endpoint.allow_from": ("192.0.2.7/24",),
     "endpoint.route_login": "ada:password",
+    "endpoint.route_deny": ("192.0.2.7",),
+    "endpoint.route_rate_limit": ("0/s",),
     "endpoint.drain_ns": -1,
     "endpoint.affinity": None,  # in contradiction to dnsrr only: see UNSOUND
     "endpoint.ports[].published_address": "192.0.2.256",

@@ -82,6 +82,8 @@ services:
       - www.example.com,redirect=shop.example.com,hsts=true,acme=false
     x-allow-from: [192.0.2.0/24]
     x-route-login: staff
+    x-route-deny: [198.51.100.7]
+    x-route-rate-limit: [50/s, /api/login=10/m]
     x-update-max-errors: 5%,watch=2m
     x-backup: "@daily keep-last=1 keep-hourly=1 keep-daily=1
       keep-weekly=1 keep-monthly=1 keep-yearly=1 time-limit=1h zone=UTC data=external

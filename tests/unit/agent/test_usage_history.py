@@ -24,8 +24,7 @@ from covey.client.usage_history import Usage
 from covey.errors import FailedPrecondition, InvalidArgument, Unavailable
 from covey.io.thread_lanes import LaneExecutor
 from covey.model.states import TaskState
-from covey.model.updates.error_limits import RouteAnswers
-from covey.usage_metrics import DISK_FREE
+from covey.usage_metrics import DISK_FREE, ServiceTraffic
 from covey.v1.usage_pb2 import ReadUsageHistory, UsageSeries
 from tests.support.agents.task_host import TaskHost, full, task
 
@@ -65,6 +64,21 @@ def test_each_length_of_steps_is_kept_for_its_time_and_chosen_only_if_it_has_the
         600,
         HOUR,
     ]
+
+
+def test_a_file_without_the_columns_of_response_times_keeps_its_history(
+    file: HistoryFile, tmp_path: Path
+) -> None:
+    file.add(minute(START, "web"))
+    file.close()
+    with closing(sqlite3.connect(tmp_path / "usage.db")) as db:
+        for column in ("answers_sum", "answers_peak", "response_time_sum", "response_time_peak"):
+            db.execute(f"ALTER TABLE steps DROP COLUMN {column}")
+    later = minute(START + 60, "web")
+    later.add({"web": {"answers": 2, "response_time": 50}}, 15)
+    file.add(later)
+    found = file.series("web", START, START, HOUR).metrics
+    assert (found["cpu"].sums, found["response_time"].sums) == ([2_000], [50])
 
 
 def test_a_clock_that_jumps_for_a_minute_costs_one_hour_at_most(file: HistoryFile) -> None:
@@ -190,12 +204,14 @@ def test_a_minute_has_the_mean_and_the_peak_of_four_samples_across_a_deploy(node
     node.free_bytes = 7
     node.sample(t1=(504, 200), t2=(8, 400))
     node.assign("t2")
-    node.recorder.count_answers([RouteAnswers("web", 30, 2), RouteAnswers("elsewhere", 5, 0)])
+    node.recorder.count_answers(
+        [ServiceTraffic("web", 20, 2, 10, 18, 900), ServiceTraffic("elsewhere", 5, 0)]
+    )
     node.sample(t2=(9, 400))
     found = node.read()
     web = {name: (*each.sums, *each.peaks) for name, each in found["web"].metrics.items()}
     assert web["cpu"] == (13 * 10**6, 9 * 10**6)
-    assert web["requests"] == (30, 30)
+    assert (web["requests"], web["answers"][0], web["response_time"][0]) == ((30, 30), 18, 900)
     assert web["memory"][1] == 600
     assert found["web"].sampled_ms == [60_000]
     assert found["elsewhere"].sampled_ms == [0]

@@ -31,3 +31,19 @@ def test_notes_say_what_is_missing_in_each_format(
         *[f"Note: {SUM_NOTE}"] * (form != "json"),
         "Note: node a has no figures from 2024-10-04 00:02 to 2024-10-04 00:05",
     ]
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        ("stats --until 1h", "add --since"),
+        ("stats --since 1h --until 2h", "--until '2h' is not after --since '1h'"),
+        ("stats --since 1h --until noon", "'noon' is not a time"),
+        ("route logs --since 2999-01-01", "is in the future"),
+    ],
+)
+def test_a_range_that_makes_no_sense_is_refused(
+    words: str, said: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert run_command(["-H", "unix:///unused", *words.split()]) != 0
+    assert said in capsys.readouterr().err

@@ -52,13 +52,41 @@ def test_a_service_has_no_points_while_no_node_had_its_tasks_and_missing_nodes_a
         "hangs: it does not answer",
         "off: it is down",
     ]
-    assert [list(each.values())[2:] for each in history_rows("service", "web", web)] == [
+    assert [list(each.values())[2:] for each in history_rows("service", {"web": web})] == [
         ["CPU", "10%", "100%", "2024-10-04 00:06", "42.0s"],
         ["memory", "1MiB", "1MiB", "2024-10-04 00:00", ""],
         ["restarts", "", "", "2024-10-04 00:05", "1"],
     ]
     found: Any = history_json("service", "web", web)["metrics"]
     assert found["cpu"]["points"][3] == {"at": "2024-10-04T00:06:00Z", "mean": 10, "peak": 100, "total": 6}
+
+
+def test_response_times_are_weighted_by_answers_and_rows_are_ranked() -> None:
+    def served(*nodes: tuple[list[int], list[int]]) -> Usage:
+        parts = [UsageSeries(start_s=START, step_s=60, sampled_ms=[0] * 3) for _ in nodes]
+        for part, (answers, ms) in zip(parts, nodes, strict=True):
+            for name, sums in (("requests", answers), ("answers", answers), ("response_time", ms)):
+                part.metrics[name].sums.extend(sums)
+                part.metrics[name].peaks.extend(sums)
+        return Usage(parts, [60_000] * 3)
+
+    shop, blog = (
+        served(([9, 0, 1], [90, 0, 1_000]), ([1, 0, 1], [110, 0, 2_000])),
+        served(([60] * 3, [90] * 3)),
+    )
+    assert [each[:2] for each in shop.points(metrics.RESPONSE_TIME)] == [(START, 20), (START + 120, 1_500)]
+    rows = [list(each.values())[1:] for each in history_rows("service", {"blog": blog, "shop": shop})]
+    assert [each[:2] for each in rows[:2]] == [["blog", "requests"], ["shop", "requests"]]
+    assert rows[2:] == [
+        ["shop", "response time", "267ms", "1.50s", "2024-10-04 00:02", ""],
+        ["blog", "response time", "1.5ms", "1.5ms", "2024-10-04 00:00", ""],
+    ]
+    found: Any = history_json("service", "shop", shop)["metrics"]
+    assert (list(found), found["response_time"]["peak"]) == (["requests", "response_time"], 1_500)
+    plots = history_plots(shop, TimeAxis(START * 10**9, (START + 180) * 10**9), 60)
+    assert {each.title: each.keys[0][1] for each in plots}[
+        "Response time"
+    ] == "response time: mean 267ms, peak 1.50s"
 
 
 def test_notes_name_the_nodes_that_lack_a_part_of_the_range() -> None:

@@ -4,7 +4,7 @@ import re
 import shlex
 from collections.abc import AsyncIterator
 from random import Random
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import pytest
 from msgspec.structs import replace
@@ -37,6 +37,7 @@ from tests.support.stacks.stack_servers import CALLER, DATA, StackServers, file_
 
 pytestmark = pytest.mark.anyio
 EXPOSED = ("ports: ['8080:81']", "x-route: a.test", DATA)
+ADDING = ("route-deny", "route-rate-limit")
 
 
 class Setting(NamedTuple):
@@ -65,6 +66,8 @@ each_setting = pytest.mark.parametrize(
     [
         LIST,
         Setting("route-login", "staff", "guests", "admins", "none"),
+        Setting("route-deny", "192.0.2.7", "/a=192.0.2.0/24", "198.51.100.0/24,::1", "none"),
+        Setting("route-rate-limit", "5/s", "/login=9/m", "7/s,/a=1/h", "none"),
         BACKUP,
         Setting("standby", "5s", "9s", "1m", "off"),
     ],
@@ -92,16 +95,23 @@ class Shop(StackServers):
         return "\n".join((await self.services._update_service(request, CALLER)).warnings)
 
     async def flag(self, name: str, text: str) -> None:
-        await self._send(update_spec(self.spec, {name.replace("-", "_"): text}))
+        first = [f"--{name}", "none"] if name in ADDING else []
+        await self._update([*first, f"--{name}", text])
+
+    async def _update(self, words: list[str]) -> None:
+        given = dict[str, Any]()
+        for flag, text in zip(words[::2], words[1::2], strict=True):
+            name, option = flag[2:].replace("-", "_"), option_like(flag[2:])
+            if option is not None and option.name in ADDING:
+                given.setdefault(f"{name}_add", []).extend(option.parse(text) or ["none"])
+            else:
+                given[name] = text
+        await self._send(update_spec(self.spec, given))
 
     async def follow(self, advice: object) -> None:
         """Run the command that a message names."""
         words = shlex.split(re.findall(r"`covey service update (.*?) shop_web`", str(advice))[0])
-        await self._send(
-            update_spec(
-                self.spec, {k[2:].replace("-", "_"): v for k, v in zip(words[::2], words[1::2], strict=True)}
-            )
-        )
+        await self._update(words)
 
     async def docker_deploy(self, labels: dict[str, str]) -> str:
         sent = replace(service_spec(self.spec), Labels=files().services[0].labels | labels)
