@@ -49,6 +49,8 @@ SPEC = ServiceSpec(
         ),
         allow_from=("10.0.0.0/8",),
         route_login="users",
+        route_deny=("198.51.100.7/32",),
+        route_rate_limit=("5/s",),
     ),
     time_limit_ns=10**9,
     standby_ns=10**10,
