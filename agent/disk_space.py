@@ -72,7 +72,7 @@ class DiskSurvey(Struct, frozen=True):
         sizes = Counter[str]()
         for each in self.users:
             sizes[each.title] += max(each.bytes, 0)
-        sizes["other files of the host"] = self.fill.used - sizes.total()
+        sizes["other files"] = self.fill.used - sizes.total()
         return [each for each in sizes.most_common(_USERS_NAMED) if each[1] >= self.fill.worth_bytes]
 
 

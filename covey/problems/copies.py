@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from covey.derived.known_copies import is_back
 from covey.derived.lost_data import services_needing
 from covey.model.names import listed, node_name
-from covey.model.nodes.conditions import DISK_FULL, DISK_LOW
+from covey.model.nodes.conditions import LACKING_SPACE
 from covey.model.objects import SpareCopy, Volume
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.states import VolumeFault, VolumeState
@@ -62,7 +62,7 @@ def pins_on_full_disks(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         if each.is_pinned or each.is_permanent:
             by_node[each.node_id].append(each)
     for node in (each for each in facts.nodes if each.id in by_node and each.id not in facts.down):
-        if any(each.kind in (DISK_FULL, DISK_LOW) for each in node.description.conditions):
+        if any(each.kind in LACKING_SPACE for each in node.description.conditions):
             spares = by_node[node.id]
             yield ClusterProblem(
                 f"pins:{node.id}",

@@ -124,7 +124,7 @@ def test_tasks_go_elsewhere_when_the_disk_of_a_worker_is_full(dev: DevCluster, k
         here = ("--constraint", "node.hostname==w1")
         dev.covey("service", "create", "-d", "--name", "here", *SHORT_DELAYS, *here, f"{dev.web}:2")
         dev.until("the reason", lambda: "no space left on the disk" in dev.covey("service", "why", "here"))
-        dev.until("what takes the space", lambda: "Largest: other files of the host" in advice(dev))
+        dev.until("what takes the space", lambda: "Largest: other files" in advice(dev))
         assert "disk-full" in dev.refused("system", "audit")
         empty(state)
         dev.until_ready("here")

@@ -62,7 +62,7 @@ def test_it_names_the_largest_on_its_own_disk_and_only_commands_that_free_someth
     disk.watcher.note_users(users)
     (text,) = disk.at(92)
     assert text.partition("free. ")[2] == (
-        "Largest: volume db 70GB, images 9GB, other files of the host 7GB, logs of web 5GB, the trash 1GB; "
+        "Largest: volume db 70GB, images 9GB, other files 7GB, logs of web 5GB, the trash 1GB; "
         "`empty` frees 1GB; delete data that you do not need, or enlarge the disk. This ends at 85 %"
     )
     assert disk.at(80) == []
