@@ -76,10 +76,9 @@ async def measure(node: NodeParts) -> DiskUsage:
 
 
 async def find_disk_users(node: NodeParts) -> list[DiskUser]:
-    """List what takes space on the node's disks. First remove what the node would soon remove by itself."""
+    """List what takes space on the node's disks. First remove the images that it would soon remove by itself."""
     assert node.state is not None, "only a real node watches its disks"
     await node.collector.try_collect()
-    await node.runtime.trash.collect()
     usage = await measure(node)
     prune = f"covey image prune -a --node {node.tasks.node.name}"
     found = [
