@@ -73,9 +73,9 @@ _SHOWN = re.compile(
     r"|stack"
     r"|address|path|port|slot|revision|force|rotate|revoke|prune|repair|verified|revoke_clients|service|node|(dns_)?secret"
     r"|refuse_risky_changes|closed_ingress|autolock|(new_node_)?routes_denied|trusted_proxies|allow_from"
-    r"|strict_confinement|dns_address"
+    r"|strict_confinement|dns_address|route_deny|route_rate_limit"
 )
-_OPENED = ("spec", "move", "certificate", "image", "endpoint", "routes")
+_OPENED = ("spec", "move", "certificate", "image", "endpoint", "routes", "maintenance")
 _PLAIN = re.compile(r"[\w./:@+-]+", re.ASCII)
 _TEXT_CHARS = 200
 _LIST_ITEMS = 10
@@ -138,6 +138,8 @@ class AuditLine:
     def _words(self, message: Message) -> Iterator[str]:
         for field, value in _set_fields(message):
             if field.message_type is not None:
+                if field.name == "maintenance":  # without it, the request ends one
+                    yield "maintenance=on"
                 if field.name in _OPENED and not field.is_repeated:
                     yield from self._words(value)
             elif _SHOWN.fullmatch(field.name):

@@ -37,11 +37,14 @@ def rate_of(entry: str) -> RateLimit:
     return RateLimit(int(requests), unit)
 
 
+def rule_entries(endpoint: EndpointSpec) -> set[str]:
+    """Return the entries of both lists."""
+    return {*endpoint.route_deny, *endpoint.route_rate_limit}
+
+
 def rule_paths(endpoint: EndpointSpec) -> list[str]:
     """List the paths that entries name."""
-    return sorted(
-        {split_entry(each)[0] for each in (*endpoint.route_deny, *endpoint.route_rate_limit)} - {""}
-    )
+    return sorted({split_entry(each)[0] for each in rule_entries(endpoint)} - {""})
 
 
 def is_within(path: str, prefix: str) -> bool:

@@ -121,6 +121,8 @@ def _by_settings(detail: ServiceDetail) -> Standing | None:
         return Standing("idle", "Removing")
     if service.stopped:
         return Standing("idle", "Stopped")
+    if service.maintenance is not None:
+        return Standing("warn", "In maintenance")
     if schedule is None or (run is not None and run.state is RunState.RUNNING):
         return None
     return Standing("idle", "Suspended") if schedule.suspended else Standing("ok", "Scheduled")

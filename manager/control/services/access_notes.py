@@ -6,7 +6,7 @@ from covey.model.names import listed, node_name
 from covey.model.networks import network_options
 from covey.model.objects import Cluster, Network, Node, Service
 from covey.model.routing.access import Access, access_of, admitted_anew
-from covey.model.routing.client_rules import is_within, split_entry
+from covey.model.routing.client_rules import is_within, rule_entries, split_entry
 from covey.model.routing.routes import published_tcp_ports, route_key, routed_ports, uses_ingress
 from covey.model.specs import EndpointSpec, ServiceSpec, StoredFileSpec
 from covey.model.states import FileKind, NodeState
@@ -41,7 +41,8 @@ def _unaware_nodes(view: View, spec: ServiceSpec, before: ServiceSpec) -> Iterat
         "",
         had.route_login,
     )
-    if is_stricter and (before.endpoint.ports or before.endpoint.routes):
+    has_new_rules = rule_entries(spec.endpoint) - rule_entries(before.endpoint)
+    if (is_stricter or has_new_rules) and (before.endpoint.ports or before.endpoint.routes):
         away = (each for each in view.all(Node) if each.status.state is not NodeState.READY)
         if names := sorted(map(node_name, away)):
             yield (

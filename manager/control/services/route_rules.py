@@ -5,6 +5,7 @@ from msgspec.structs import replace
 from covey.errors import FailedPrecondition
 from covey.feature_level import CLIENT_RULES, MAINTENANCE
 from covey.model.objects import Maintenance, Service
+from covey.model.routing.client_rules import rule_entries
 from covey.model.routing.routes import published_tcp_ports, routed_ports
 from covey.model.specs import ServiceSpec
 from covey.model.updates.stable_revision import current_revision, stable_revision
@@ -16,12 +17,8 @@ from manager.store.view import View
 
 def require_client_rules(view: View, spec: ServiceSpec, before: ServiceSpec | None) -> None:
     """Refuse new entries while a node runs the last release."""
-    if _entries(spec) - _entries(before or ServiceSpec()):
+    if rule_entries(spec.endpoint) - rule_entries((before or ServiceSpec()).endpoint):
         require(view, CLIENT_RULES)
-
-
-def _entries(spec: ServiceSpec) -> set[str]:
-    return {*spec.endpoint.route_deny, *spec.endpoint.route_rate_limit}
 
 
 def set_maintenance(draft: Draft, service: Service, asked: Maintenance | None, now_ns: int) -> list[str]:
