@@ -42,6 +42,12 @@ from covey.wording.nodes import manager_word
 from ..host.autolock import hand_over_key
 
 _PORT = BoundedInt(1, 65535)
+_SWITCHES = {  # options with two words: their fields, and the word that means True
+    "ingress": ("closed_ingress", "closed"),
+    "confinement": ("strict_confinement", "strict"),
+    "image_checks": ("image_checks", "on"),
+    "new_node_routes": ("new_node_routes_denied", "deny"),
+}
 _ROUTE_SETTINGS = RouteSettings.__struct_fields__
 
 _LAZY = {
@@ -181,18 +187,13 @@ def update(host: Host, /, **options: Any) -> None:
     of_routes = {name: value for name in _ROUTE_SETTINGS if (value := options[f"route_{name}"]) is not None}
     chosen = {name: value for name, value in chosen.items() if not name.startswith("route_")}
     encrypts = chosen.pop("encrypt_networks", None)
-    if ingress := chosen.pop("ingress", None):
-        chosen["closed_ingress"] = ingress == "closed"
-    if confinement := chosen.pop("confinement", None):
-        chosen["strict_confinement"] = confinement == "strict"
-    if image_checks := chosen.pop("image_checks", None):
-        chosen["image_checks"] = image_checks == "on"
+    for option, (field, word) in _SWITCHES.items():
+        if given := chosen.pop(option, None):
+            chosen[field] = given == word
     if options["notify_secret"] == "":  # as from a variable that is not set
         raise InvalidArgument("--notify: the name is empty; name a secret, or none")
     if chosen.get("notify_secret") == "none":
         chosen["notify_secret"] = ""
-    if new_node_routes := chosen.pop("new_node_routes", None):
-        chosen["new_node_routes_denied"] = new_node_routes == "deny"
 
     async def work() -> Cluster:
         async with connect(host) as manager:
