@@ -13,7 +13,7 @@ CLIENT_PREFIX_IPV6 = 64
 """One subscriber has at least such a subnet, and may choose any address in it."""
 
 
-class RateLimit(NamedTuple):
+class RequestRate(NamedTuple):
     """So many requests from one client, in any period of one `unit`."""
 
     requests: int
@@ -31,10 +31,10 @@ def entry_path(entry: str) -> str:
     return split_entry(entry)[0] or "/"
 
 
-def rate_of(entry: str) -> RateLimit:
+def rate_of(entry: str) -> RequestRate:
     """Return the limit in a valid entry."""
     requests, _, unit = split_entry(entry)[1].partition("/")
-    return RateLimit(int(requests), unit)
+    return RequestRate(int(requests), unit)
 
 
 def rule_entries(endpoint: EndpointSpec) -> set[str]:

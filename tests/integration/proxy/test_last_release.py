@@ -20,7 +20,7 @@ from tests.support.routes.route_clients import RouteClient
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(900)]
 
-ROUNDS, REQUESTS = 7, 4_000
+ROUNDS, REQUESTS = 21, 1_000
 _SERVE = f"""
 import json, sys
 from msgspec.structs import replace
