@@ -7,6 +7,7 @@ from contextlib import aclosing
 
 import click
 from click import echo
+from click.core import ParameterSource
 
 from cli.app import as_usage_error, print_notes, print_warnings, run
 from cli.options import example
@@ -23,7 +24,7 @@ from covey.v1.route_traffic_pb2 import ReadRouteLog, RouteRequest
 from covey.wording import text
 from covey.wording.route_requests import request_text
 
-_TAIL, _TAIL_MAX = 20, 10_000
+_TAIL_MAX = 10_000
 
 
 @click.command(epilog=example("covey route logs", "covey route logs --errors --no-follow shop.example.com"))
@@ -36,7 +37,8 @@ _TAIL, _TAIL_MAX = 20, 10_000
     "-n",
     "--tail",
     type=click.IntRange(0, _TAIL_MAX),
-    help=f"Number of earlier requests to show first. [default: {_TAIL}; with --since, all]",
+    default=20,
+    help="Number of earlier requests to show first. With --since, the default is all.",
 )
 @click.option(
     "--since",
@@ -52,7 +54,7 @@ def logs(
     name: str,
     errors: bool,
     node_names: Sequence[str],
-    tail: int | None,
+    tail: int,
     since: str | None,
     follow: bool,
     form: str | None,
@@ -66,11 +68,12 @@ def logs(
     since_ns = 0 if since is None else as_usage_error(lambda: amounts.since_ns(since, now_ns))
     if since_ns > now_ns:
         raise click.UsageError(f"--since {since!r} is in the future; a date without a zone is in UTC")
-    tail = _TAIL if tail is None and since is None else tail
+    is_default = click.get_current_context().get_parameter_source("tail") is ParameterSource.DEFAULT
+    shown = None if since is not None and is_default else tail
 
     async def work() -> None:
         asked = ReadRouteLog(
-            tail=_TAIL_MAX if tail is None else tail,
+            tail=_TAIL_MAX if shown is None else shown,
             follow=follow,
             errors=errors,
             host=route(name).host if name else "",
@@ -87,7 +90,7 @@ def logs(
                 raise NotFound(f"no node is named {unknown[0]}; `covey node ls` lists them")
             async with aclosing(read_route_log(cluster.channel, nodes, asked)) as answers:
                 first = await anext(answers)
-                _print(first, form, tail, since_ns)
+                _print(first, form, shown, since_ns)
                 if not follow and (failed := [each.node for each in first if each.error]):
                     raise Unavailable(f"the requests of {text.first_few(failed)} are missing")
                 async for more in answers:

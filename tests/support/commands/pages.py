@@ -103,6 +103,12 @@ EXPECTED = {
     "limit-who-may-connect.md": (
         r"only 192\.0\.2\.0/24, 198\.51\.100\.7/32 may connect",
         r"a password is needed\nversion=1 task=staging\.",
+        r"its routes deny 203\.0\.113\.7/32",
+    ),
+    "show-a-maintenance-page.md": (
+        r"shop is in maintenance",
+        r"1/1 \(in maintenance\)",
+        r"shop is not in maintenance",
     ),
     "publish-a-port.md": (
         r"version=1 task=web\.",
