@@ -119,7 +119,8 @@ def test_a_disk_that_fills_makes_three_messages_and_each_advised_command_frees_s
             ["trash", "rm"],
         ]
         for command in reversed(commands):
-            fill_to(file, 95)
+            if command.startswith("image rm"):  # the last one, which must not end the problem
+                fill_to(file, 92)
             free = shutil.disk_usage(state).free
             dev.covey(*command.split(), *(["-f"] if "prune" in command else []))
             dev.until("free space", lambda free=free: shutil.disk_usage(state).free > free + 2 * MB, 400)
