@@ -97,8 +97,8 @@ async def _first_answering(hosts: Sequence[Host]) -> Host:
             cut_off.append(host)
             reason = "it has no quorum"
         except CoveyError as error:
-            reason = " ".join(str(error).removeprefix(f"{_address(host)}: ").split())
-        passed_over.append(f"{_address(host)}: {reason}")
+            reason = str(error)
+        passed_over.append(_named(host, reason))
     else:
         if not cut_off:
             raise Unavailable("\n  ".join(["no manager in COVEY_HOST answers:", *passed_over]))
@@ -118,6 +118,11 @@ async def _has_quorum(host: Host) -> bool:
             raise
         except Refused:  # it answers, but not this question: the certificate of a pipeline may not ask it
             return True
+
+
+def _named(host: Host, reason: str) -> str:
+    """Return one line that begins with the address. The errors of ssh have it already."""
+    return f"{_address(host)}: " + " ".join(word for word in reason.split() if word != f"{_address(host)}:")
 
 
 def _address(host: Host) -> str:

@@ -85,7 +85,6 @@ def test_the_plan_of_a_drain_shows_the_move_that_then_happens(dev: DevCluster) -
     )
     drain, before = ("node", "update", "--availability", "drain", "--move-volumes", "w1"), dev.running("db")
     plan = dev.covey(*drain, "--plan")
-    print(plan)
     assert "volume moving to w2: 2" in plan
     assert "the tasks of db that use the data are stopped" in plan
     assert "on w2" in plan.partition("Service db:")[2]

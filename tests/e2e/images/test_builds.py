@@ -309,11 +309,13 @@ def test_pull_always_builds_on_the_newest_base_image(shop: Workshop) -> None:
     shop.write("Dockerfile", f"FROM {base}\nENV BUILT=1\n")
     shop.write("compose.yml", f"name: app\nservices:\n  web: {{build: ., {QUICK}}}")
     versions = list[str]()
-    for version, flags in ((1, ()), (2, ()), (2, ("--pull", "always"))):
-        move_tag(shop.dev, base, f"{shop.dev.web}:{version}")
+    shop.covey("image", "pull", "--node", "m1", f"{shop.dev.web}:1")
+    shop.covey("image", "tag", f"{shop.dev.web}:1", base)  # builds take the cluster's image first
+    move_tag(shop.dev, base, f"{shop.dev.web}:2")
+    for flags in ((), ("--pull", "always")):
         shop.covey("compose", "up", "-d", "--build", *flags)
         versions += re.findall(r"(?m)^VERSION=(.*)", shop.inside("app_web", "env"))
-    assert versions == ["1", "1", "2"]
+    assert versions == ["1", "2"]
 
 
 def test_images_are_built_after_those_that_they_are_built_on(shop: Workshop) -> None:

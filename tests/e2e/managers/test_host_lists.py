@@ -26,7 +26,7 @@ def test_the_first_manager_that_answers_is_taken(dev: DevCluster) -> None:
     (note,) = done.stderr.splitlines()
     assert note.startswith(f"Note: using unix://{dev.paths.socket('m1')} instead of ")
     assert "this node is not a manager" in note
-    assert covey(dev, "m1 gone", "service", "ls", "--stale").stderr == ""
+    assert covey(dev, "m1 gone", "service", "ls").stderr == ""
     refused = covey(dev, "m1 w1", "node", "update", "--availability", "drain", "self")
     assert (refused.returncode, "names 2 hosts" in refused.stderr) == (2, True)
 

@@ -5,6 +5,7 @@ import pytest
 from cli.compose import StackError, convert, write_stack
 from cli.compose.read_build import built_image_name
 from cli.compose.stack import ComposeBuild
+from cli.deploy.builds import with_pull_flag
 from covey.model.images import reference
 from tests.support.stacks.stack_files import load, reader
 
@@ -17,6 +18,13 @@ def build_of(*files: str) -> ComposeBuild:
     found = load(*files).stack.services["web"].build
     assert found
     return found
+
+
+@pytest.mark.parametrize("keys", ["build: .", "build: ., pull_policy: build"])
+def test_only_pull_always_pulls_the_base_images(keys: str) -> None:
+    flags = "always", "missing", "never", "policy"
+    builds = [with_pull_flag(load(web(keys)), each).stack.services["web"].build for each in flags]
+    assert [each.pull for each in builds] == [True, False, False, False]
 
 
 def test_build_alone_is_enough() -> None:
