@@ -257,6 +257,8 @@ class Cluster(Part, frozen=True):
     address_records: Annotated[AddressRecords | None, Option(since=8)] = None
     volumes_migrated: Annotated[bool, Option(since=9)] = False
     """The store has `Volume` and `Binding` objects. Until then, they are computed from older records."""
+    images_checked_ns: Annotated[int, Option(since=9)] = 0
+    """When the leader last asked registries for newer images."""
 
 
 class TunnelKey(Part, frozen=True):
@@ -657,6 +659,27 @@ class DataRewind(Part, frozen=True):
     dependents: tuple[Dependent, ...] = ()
 
 
+class NewerImage(Part, frozen=True):
+    """The tag `image` stood for `digest` while a service had the digest `instead_of`. It counts only while that is so."""
+
+    image: str = ""
+    instead_of: str = ""
+    digest: str = ""
+    found_at_ns: int = 0
+
+
+class Maintenance(Part, frozen=True):
+    """The routes of a service answer 503, except to the clients in the subnets `allow_from`.
+
+    They send the HTML in `page`, or else a plain page with the text in `message`.
+    """
+
+    since_ns: int = 0
+    message: str = ""
+    page: str = ""
+    allow_from: tuple[str, ...] = ()
+
+
 class Service(Part, frozen=True):
     """A service. What was last asked for is in its current revision; during a `trial`, the stable one serves.
 
@@ -721,6 +744,9 @@ class Service(Part, frozen=True):
     """A restart for a dependency's older data waits for an obstacle to pass. It is for tasks from before this time."""
     stopped_for: Annotated[str, Option(since=9)] = ""
     """The id of the restore that has stopped it, and after which it starts again."""
+    newer_image: Annotated[NewerImage | None, Option(since=9)] = None
+    maintenance: Annotated[Maintenance | None, Option(since=9)] = None
+    """It is in no revision, so no deploy or rollback changes it."""
 
 
 class Scaling(Part, frozen=True):
@@ -740,6 +766,8 @@ class DeployedProtections(Part, frozen=True):
     backup: str = ""
     dump: str = ""
     standby: str = ""
+    route_deny: str = ""
+    route_rate_limit: str = ""
 
 
 class Revision(Part, frozen=True):

@@ -593,6 +593,10 @@ class EndpointSpec(Spec, frozen=True):
     """
     route_login: Annotated[str, Option(since=4)] = ""
     """The name of the secret whose newest version has the users and passwords for its routes."""
+    route_deny: Annotated[tuple[str, ...], Option(since=9, managers_only=True)] = ()
+    """The clients that its routes refuse, each as `[PATH=]SUBNET` (`covey.model.routing.client_rules`)."""
+    route_rate_limit: Annotated[tuple[str, ...], Option(since=9, managers_only=True)] = ()
+    """How many requests its routes take from one client, each as `[PATH=]NUMBER/UNIT`."""
 
 
 class Dependency(Spec, frozen=True):
@@ -920,3 +924,5 @@ class ClusterSpec(Spec, frozen=True):
     """Whether the nodes' own VPN encrypts the overlay networks, and they may use nothing else. An update keeps it."""
     volume_backup: Annotated[BackupPolicy | None, Option(since=9, label="--volume-backup")] = None
     """The schedule of services without one. Without times: never. None: nobody has chosen, and an update keeps it."""
+    image_checks: Annotated[bool | None, Option(since=9, label="--image-checks")] = None
+    """Only with False does the leader not ask registries for newer images. An update with None keeps it."""

@@ -42,6 +42,12 @@ from covey.wording.nodes import manager_word
 from ..host.autolock import hand_over_key
 
 _PORT = BoundedInt(1, 65535)
+_SWITCHES = {  # options with two words: their fields, and the word that means True
+    "ingress": ("closed_ingress", "closed"),
+    "confinement": ("strict_confinement", "strict"),
+    "image_checks": ("image_checks", "on"),
+    "new_node_routes": ("new_node_routes_denied", "deny"),
+}
 _ROUTE_SETTINGS = RouteSettings.__struct_fields__
 
 _LAZY = {
@@ -141,6 +147,12 @@ def status(host: Host, form: str | ListTemplate) -> int:
     "as resolved. [default: 1m]",
 )
 @click.option(
+    "--image-checks",
+    type=click.Choice(["on", "off"]),
+    help="Whether the leader asks registries once a day if the tags of services have newer images. It updates nothing. "
+    "[default: on]",
+)
+@click.option(
     "--backup",
     type=ParsedType("settings", lambda text: cluster_setting(text, CLUSTER_DEFAULT)),
     help="When the cluster's state and images are backed up: settings as for a service's --backup, default or none. "
@@ -175,16 +187,13 @@ def update(host: Host, /, **options: Any) -> None:
     of_routes = {name: value for name in _ROUTE_SETTINGS if (value := options[f"route_{name}"]) is not None}
     chosen = {name: value for name, value in chosen.items() if not name.startswith("route_")}
     encrypts = chosen.pop("encrypt_networks", None)
-    if ingress := chosen.pop("ingress", None):
-        chosen["closed_ingress"] = ingress == "closed"
-    if confinement := chosen.pop("confinement", None):
-        chosen["strict_confinement"] = confinement == "strict"
+    for option, (field, word) in _SWITCHES.items():
+        if given := chosen.pop(option, None):
+            chosen[field] = given == word
     if options["notify_secret"] == "":  # as from a variable that is not set
         raise InvalidArgument("--notify: the name is empty; name a secret, or none")
     if chosen.get("notify_secret") == "none":
         chosen["notify_secret"] = ""
-    if new_node_routes := chosen.pop("new_node_routes", None):
-        chosen["new_node_routes_denied"] = new_node_routes == "deny"
 
     async def work() -> Cluster:
         async with connect(host) as manager:
@@ -277,6 +286,7 @@ def _print_settings(found: Cluster) -> None:
     echo(f"Ingress network: {'closed' if spec.closed_ingress else 'open'}")
     echo(f"Confinement of new tasks: {_confinement_text(found)}")
     echo(f"Notifications: {_notifications_text(found)}")
+    echo(f"Checks for newer images: {'off' if spec.image_checks is False else 'once a day'}")
     echo(f"Backups of the cluster: {_backups_text(found, cluster_policy(found), spec.backup)}")
     echo(f"Backups of volumes: {_backups_text(found, volume_policy(found), spec.volume_backup)}")
     after_ns = spec.rebalance_after_ns
