@@ -10,7 +10,7 @@ import tarfile
 import tempfile
 import tomllib
 from collections.abc import Callable, Collection, Mapping
-from contextlib import nullcontext, suppress
+from contextlib import nullcontext, redirect_stderr, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -18,6 +18,7 @@ from typing import Any
 from covey.client.localhost import LocalhostForwards
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.names import listed
+from covey.model.placement.constraint import architecture
 from covey.parse.build_options import familiar_name, is_remote
 
 from .buildah_health import start_interval_of
@@ -150,7 +151,7 @@ class Buildah:
         own = {each for each in mount_targets(steps.text()) if not each.startswith(f"/{LINK_PREFIX}")}
         if not own or self._version_number >= KEEPS_TARGETS:
             return set()
-        history = json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"])["history"]
+        history = self._described(image_id)["history"]
         try:
             return own.intersection(removed_targets(store, image_id, history))
         except OSError:
@@ -165,8 +166,11 @@ class Buildah:
             options += [f"--platform={platform}"] if platform and not is_own else []  # it asks a registry
             wanted = BaseRequest(name, platform, pulls, familiar_name(name) in self._build.names)
             given = self._bases(self, wanted) if self._bases and not is_own else ""
+            # buildah asks the registry for a name with a platform, whatever the policy. An id avoids that.
+            if platform and not (given or pulls or is_own):
+                given = self._stored(name, platform)
             image_id = given or self._pull(name, options)
-            described = json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"])
+            described = self._described(image_id)
             config = {key: value for key, value in (described.get("config") or {}).items() if value}
             volumes = tuple(config.get("Volumes", ())) if self._version_number < KEEPS_VOLUMES else ()
             self._images[name, platform] = StageBase(
@@ -176,12 +180,36 @@ class Buildah:
                 volumes,
                 tuple(config.get("OnBuild", ())),
                 has_history=bool(described.get("history")),
-                alias=self._twin(described) if volumes else given,
+                alias=self._twin(described) if volumes else image_id if given or platform else "",
                 user=config.get("User", ""),
                 shell=tuple(config.get("Shell", ())),
                 start_interval_ns=start_interval_of(config),
             )
         return self._images[name, platform]
+
+    def _described(self, image_id: str) -> dict[str, Any]:
+        return json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"])
+
+    def _stored(self, name: str, platform: str) -> str:
+        """Return the id of the store's image of a name, if there is one and it is for this platform."""
+        argv = ["buildah", "pull", "--quiet", "--policy=never", "--", name]
+        # A missing image is no error here. If more is wrong, the pull that follows says so.
+        with (
+            tempfile.TemporaryFile(dir=self._folder) as answer,
+            open(os.devnull, "w") as unheard,
+            redirect_stderr(unheard),
+        ):
+            if run_builder(argv, self._environment, quiet=False, answer=answer):
+                return ""
+            answer.seek(0)
+            image_id = answer.read().decode().split()[-1]
+        has = self._described(image_id)
+        system, _, rest = platform.partition("/")
+        machine, _, variant = rest.partition("/")
+        wanted = (system, architecture(machine), variant or has.get("variant"))
+        default = "v8" if variant and wanted[1] == "arm64" else None
+        found = (has.get("os"), has.get("architecture"), has.get("variant") or default)
+        return image_id if found == wanted else ""
 
     def _twin(self, described: Mapping[str, Any]) -> str:
         """Return the id of an image like the described one, but without volumes."""
@@ -226,6 +254,9 @@ class Buildah:
             f"--file={self._write('Dockerfile', steps.text())}",
             f"--ignorefile={self._write('ignore', '')}",  # the copies have only what is not ignored
         ]
+        # `image` has pulled what it should. By default, buildah would take newer images behind its back.
+        if not build.pull or build.own_images:
+            options.append("--pull=missing")
         if build.secrets_of:
             triggers = (each for image in self._images.values() for each in image.triggers)
             options += [f"--secret={each}" for each in build.secrets_of("\n".join((steps.text(), *triggers)))]
@@ -276,7 +307,7 @@ class Buildah:
             f"Note: buildah fetches {build.context} itself, so its cache is not used, and mounts also show the "
             "files that .dockerignore names; to avoid both, build from a folder"
         )
-        options = [*([f"--file={path}"] if path else []), *(["--pull=always"] if build.pull else [])]
+        options = [*([f"--file={path}"] if path else []), f"--pull={'always' if build.pull else 'missing'}"]
         remedy = f"fix the build error above; if the builder does not support the syntax, {OTHER_BUILDER}"
         argv = [*self._build_command(), *build.arguments(), *options, build.context]
         if code := run_builder(argv, self._environment, quiet=self._quiet):
