@@ -318,6 +318,7 @@ def test_pull_always_builds_on_the_newest_base_image(shop: Workshop) -> None:
     assert versions == ["1", "2"]
 
 
+@pytest.mark.campaign
 def test_images_are_built_after_those_that_they_are_built_on(shop: Workshop) -> None:
     shop.site("base", "first")
     shop.write("a/Dockerfile", "FROM app-z\nRUN cp /www/index.html /seen\n")
