@@ -8,13 +8,14 @@ from typing import Any
 
 import click
 
-from covey.client.host import Host
+from covey.client.host import DEFAULT_HOST, Host
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, Refused, Unavailable
 
 from .api_calls import run
 
-ON_ONE_HOST = frozenset(
-    {"init", "join", "leave", "unlock", "node set-address", "system dial-stdio", "system install"}
+_ON_THIS_MACHINE = frozenset({"system dial-stdio", "system install"})
+ON_ONE_HOST = _ON_THIS_MACHINE | frozenset(
+    {"init", "join", "leave", "unlock", "node set-address"}
     | {"cluster recover", "cluster restore", "cluster set-store"}
 )
 """The commands that act on the host itself, so that it must not depend on which one answers."""
@@ -38,12 +39,19 @@ def read_hosts(ctx: click.Context, text: str) -> Host:
     return hosts[0]
 
 
-def require_one_host(what: str) -> None:
-    """Refuse `what` if the running command was given several hosts."""
+def require_one_host(what: str, *, is_local: bool = False) -> None:
+    """Refuse `what` if the running command was given several hosts. What `is_local` works on no other machine."""
     ctx = click.get_current_context(silent=True)
     if ctx is not None and (hosts := ctx.meta.get(_HOSTS)):
+        host = (
+            next((each for each in hosts if not each.remote), Host.parse(DEFAULT_HOST))
+            if is_local
+            else hosts[0]
+        )
+        one = host.remote.by_ssh if host.remote else _address(host)  # TCP reaches only the manager
+        where = "run it on the host that you mean" if is_local else "name one"
         raise click.UsageError(
-            f"{what}, but COVEY_HOST names {len(hosts)} hosts; name one, as in `covey -H {_address(hosts[0])} ...`"
+            f"{what}, but COVEY_HOST names {len(hosts)} hosts; {where}, as in `covey -H {one} ...`"
         )
 
 
@@ -77,7 +85,7 @@ def _choosing_in_group(group: click.Group) -> click.Group:
 def _choose(ctx: click.Context) -> None:
     name = _command_name(ctx)
     if name in ON_ONE_HOST:
-        require_one_host(f"`covey {name}` acts on the host itself")
+        require_one_host(f"`covey {name}` acts on the host itself", is_local=name in _ON_THIS_MACHINE)
     if WITHOUT_MANAGER.isdisjoint((name, name.partition(" ")[0])):
         found = run(lambda: _first_answering(ctx.meta[_HOSTS]))
         ctx.obj = replace(ctx.obj, daemon_socket=found.daemon_socket, remote=found.remote)

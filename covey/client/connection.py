@@ -22,7 +22,7 @@ async def open_socket(host: Host, process: str) -> AsyncIterator["Channel"]:
     elif host.remote.is_tcp:
         raise FailedPrecondition(
             f"this works only on the host itself: {host.remote} reaches the manager, not {process}; use "
-            f"COVEY_HOST=ssh://{host.remote.name}, or run the command there"
+            f"COVEY_HOST={host.remote.by_ssh}, or run the command there"
         )
     else:
         from .ssh_tunnel import open_tunnel  # here, because commands on the host itself need none

@@ -49,6 +49,11 @@ class RemoteAddress:
         """Whether the manager is called directly, and not through ssh."""
         return self.scheme == "tcp"
 
+    @property
+    def by_ssh(self) -> "RemoteAddress":
+        """The address that reaches all processes of the same host."""
+        return RemoteAddress("ssh", self.name) if self.is_tcp else self
+
     def __str__(self) -> str:
         """Return the address as users write it."""
         user = f"{self.user}@" if self.user else ""

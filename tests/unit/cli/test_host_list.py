@@ -36,6 +36,26 @@ def test_a_command_that_acts_on_the_host_refuses_a_list(
     assert f"names 2 hosts; name one, as in `covey -H {hosts[0]} ...`" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize(
+    ("first", "advised"),
+    [
+        ("tcp://127.0.0.1:1", "ssh://127.0.0.1"),
+        ("tcp://[::1]:1", "ssh://[::1]"),
+        ("ssh://me@127.0.0.1:1", "ssh://me@127.0.0.1:1"),
+    ],
+)
+def test_the_refusal_advises_an_address_that_reaches_the_host_itself(
+    first: str, advised: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert run_command(["-H", f"{first},tcp://127.0.0.1:2", "leave"]) == USAGE
+    assert f"`covey -H {advised} ...`" in capsys.readouterr().err
+
+
+def test_a_command_for_this_machine_is_advised_no_other(capsys: pytest.CaptureFixture[str]) -> None:
+    assert run_command(["-H", "ssh://127.0.0.1:1,tcp://127.0.0.1:2", "system", "dial-stdio"]) == USAGE
+    assert "run it on the host that you mean, as in `covey -H unix:///" in capsys.readouterr().err
+
+
 @pytest.mark.usefixtures("hosts")
 @pytest.mark.parametrize("words", ["service ls --help", "init --help", "trash ls --help", "completion bash"])
 def test_help_needs_no_manager(words: str) -> None:
