@@ -70,7 +70,7 @@ from manager.group.roles.role_manager import run_roles
 from manager.images.runner.declared_volumes import DeclaredVolumes
 from manager.images.runner.image_server import ImageServer
 from manager.images.runner.tag_checker import TagChecker
-from manager.images.tag_checks import image_news
+from manager.images.tag_checks import PlatformImages, image_news
 from manager.leader.leader import Leader as Planner
 from manager.leader.planning_loop import lead
 from manager.leader.planning_stats import PlanningStats
@@ -305,6 +305,12 @@ class _Manager:
         login = auth or find_login(self._store, image.registry)
         return await self._tag_digests.get(image, login) or (await self._images.resolve(image, login)).digest
 
+    async def _images_of_digest(
+        self, image: reference.Reference, auth: RegistryAuth | None
+    ) -> PlatformImages:
+        found = await self._ask_registry(image, auth or find_login(self._store, image.registry), {})
+        return dict(found.listed) or {found.digest: found.platforms}
+
     async def _ask_registry(
         self, image: reference.Reference, auth: RegistryAuth | None, known: registry.PlatformsByDigest
     ) -> registry.ResolvedImage:
@@ -353,7 +359,8 @@ class _Manager:
                 parts.create_task(self._encryption.notice_vpn(), name="VPN")
                 parts.create_task(self._rotation.run(), name="root rotation")
                 parts.create_task(self._cluster_images.run_copies(), name="copies of images")
-                parts.create_task(TagChecker(self._store, self._digest_of_tag).run(), name="newer images")
+                tags = TagChecker(self._store, self._digest_of_tag, self._images_of_digest)
+                parts.create_task(tags.run(), name="newer images")
                 parts.create_task(self._backups.make_backups(), name="backups")
                 parts.create_task(self._standbys.keep_standbys(), name="standbys")
                 parts.create_task(self._switches.run(), name="switches")

@@ -144,13 +144,15 @@ def _certificate_directory(registry: str, file: str) -> Iterator[str]:
 class ResolvedImage(NamedTuple):
     """The digest (`sha256:...`) that a reference has now, and the platforms of the image, if they are known.
 
-    `media_type` and `size_bytes` are those of the manifest, or of the list of manifests.
+    `media_type` and `size_bytes` are those of the manifest, or of the list of manifests. A list has the platforms
+    of its images in `listed`, by their digests.
     """
 
     digest: str
     platforms: tuple[Platform, ...] = ()
     media_type: str = ""
     size_bytes: int = 0
+    listed: tuple[tuple[str, tuple[Platform, ...]], ...] = ()
 
 
 PlatformsByDigest = dict[str, tuple[Platform, ...]]
@@ -262,7 +264,8 @@ async def _resolve_at(
                 config = await inspect(f"{reference.name}@{digest}", "--config", most_s=left_s)
                 if config.code == 0:
                     found = known[digest] = platforms.of_config(config.stdout)
-    return ResolvedImage(digest, found, platforms.media_type(done.stdout), len(done.stdout))
+    listed = tuple(platforms.listed_images(done.stdout).items())
+    return ResolvedImage(digest, found, platforms.media_type(done.stdout), len(done.stdout), listed)
 
 
 async def check_login(

@@ -660,7 +660,7 @@ class DataRewind(Part, frozen=True):
 
 
 class NewerImage(Part, frozen=True):
-    """The tag `image` stood for `digest` while a service had the digest `instead_of`. It counts only while that is so."""
+    """The tag `image` had the new image `digest` for some node. It counts while the service has `instead_of`."""
 
     image: str = ""
     instead_of: str = ""

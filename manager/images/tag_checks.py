@@ -11,11 +11,12 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.model.images.newer_images import NEWS_KIND, newer_digest, update_commands
+from covey.model.images.platforms import made_for
 from covey.model.images.reference import Reference, parse
 from covey.model.names import listed
-from covey.model.objects import Cluster, NewerImage, Revision, Service, Task
+from covey.model.objects import Cluster, NewerImage, Node, Revision, Service, Task
 from covey.model.problem import ClusterProblem, ProblemSeverity
-from covey.model.specs import RegistryAuth
+from covey.model.specs import Platform, RegistryAuth
 from covey.model.stacks import IMAGE_LABEL
 from covey.model.states import PullPolicy, TaskState
 from covey.model.updates.stable_revision import current_revision
@@ -27,6 +28,9 @@ from manager.store.view import BY_SERVICE, View
 from .catalog import image_meant_by
 
 _LEVEL = option_of(Cluster, "images_checked_ns").since
+
+PlatformImages = Mapping[str, tuple[Platform, ...]]
+"""What a digest stands for: the digest of each image in it, with its platforms if they are known."""
 
 
 class TagQuestion(NamedTuple):
@@ -92,20 +96,32 @@ def note_check(draft: Draft, now_ns: int) -> None:
     draft.put(replace(get_cluster(draft), images_checked_ns=now_ns))
 
 
+def changed_image(view: View, had: PlatformImages, has: PlatformImages) -> str:
+    """Return the digest of an image that a tag `has` for some node, and that is not among those that it `had`.
+
+    Unlike the digest of the whole list, it stays the same when an image for another platform is pushed.
+    """
+    nodes = list(view.all(Node))
+    new = (digest for digest in has if digest not in had)
+    return min((digest for digest in new if any(made_for(has[digest], node) for node in nodes)), default="")
+
+
 def note_answers(
-    draft: Draft, asked: Mapping[str, PulledTag], digests: Mapping[TagQuestion, str], now_ns: int
+    draft: Draft, asked: Mapping[str, PulledTag], changed: Mapping[PulledTag, str], now_ns: int
 ) -> None:
-    """Store the digests of tags. A service without an answer, or that has changed since, stays as it is."""
+    """Store what `changed_image` has found. A service without an answer, or that has changed since, stays as it is."""
     known = (each.newer_image for each in draft.all(Service) if each.newer_image)
     found_ns = {(each.image, each.digest): each.found_at_ns for each in known}
     for id, tag in pulled_tags(draft).items():
-        service, digest = draft.get(Service, id), digests.get(tag.question)
-        if service is None or not digest or asked.get(id) != tag:
+        service, digest = draft.get(Service, id), changed.get(tag)
+        if service is None or digest is None or asked.get(id) != tag:
             continue
         image, newer = current_revision(draft, service).spec.task.container.image, service.newer_image
-        if digest != tag.digest:
+        if digest:
             newer = NewerImage(image, tag.digest, digest, found_ns.get((image, digest), now_ns))
-        elif newer and newer.digest != digest:  # else it stays, so that a rollback makes no second news
+        elif (
+            newer and newer.instead_of == tag.digest
+        ):  # else it stays, so that a rollback makes no second news
             newer = None
         draft.put(replace(service, newer_image=newer))
 
@@ -133,7 +149,7 @@ def image_news(view: View, now_ns: int) -> Iterator[ClusterProblem]:
             NEWS_KIND,
             ProblemSeverity.ADVICE,
             f"{image} has a newer image",
-            f"The tag now stands for {digest[:19]}. The older image is used by {listed(services)}; Covey updates nothing "
+            f"The new image is {digest[:19]}. The older image is used by {listed(services)}; Covey updates nothing "
             "by itself.",
             update_commands(image, services[:3])
             + ("; `covey service ls` has the others" if services[3:] else ""),

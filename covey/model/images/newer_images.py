@@ -12,7 +12,7 @@ NEWS_KIND = "newer-image"
 
 
 def newer_digest(service: Service, spec: ServiceSpec) -> str:
-    """Return the digest that the tag of a service's current spec had at the last check, if the service has another."""
+    """Return the digest of the newer image that the last check has found for a service's current spec, if any."""
     newer, container = service.newer_image, spec.task.container
     is_current = newer is not None and (newer.image, newer.instead_of) == (
         container.image,

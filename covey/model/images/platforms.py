@@ -12,6 +12,7 @@ from covey.model.placement.constraint import architecture
 from covey.model.specs import Platform
 
 _WORD = re.compile(r"[A-Za-z0-9_.-]{1,32}")
+_DIGEST = re.compile(r"sha\d{3}:[0-9a-f]{64,128}")
 _UNKNOWN = "unknown"  # BuildKit's value for a manifest that is not an image, but describes one
 
 
@@ -40,6 +41,16 @@ def of_manifest(raw: bytes) -> tuple[Platform, ...] | None:
     each_once = tuple(dict.fromkeys(images))
     complete = all(platform.os and platform.architecture for platform in each_once)
     return each_once if complete and len(each_once) <= limits.image_platforms_max else ()
+
+
+def listed_images(raw: bytes) -> dict[str, tuple[Platform, ...]]:
+    """Return the images in a list of manifests: the platforms of each digest. A single image lists none."""
+    listed, found = _object(raw).get("manifests"), dict[str, tuple[Platform, ...]]()
+    for entry in listed if isinstance(listed, list) else ():
+        digest = entry.get("digest") if isinstance(entry, dict) else None
+        if isinstance(digest, str) and _DIGEST.fullmatch(digest):
+            found[digest] = (*found.get(digest, ()), _platform(entry.get("platform")))
+    return found
 
 
 def media_type(raw: bytes) -> str:

@@ -1,18 +1,28 @@
 """Which tags the leader asks about, and what people are told."""
 
-from typing import Any
+import asyncio
+import json
+from collections.abc import Callable
+from typing import Any, cast
 
 import pytest
 from msgspec.structs import replace
 
-from covey.model.images.newer_images import newer_image_note
-from covey.model.objects import Service
-from covey.model.specs import ContainerSpec, ServiceSpec, TaskSpec
+from covey.errors import NotFound, Unavailable
+from covey.model.images.newer_images import CHECKS_VARIABLE, newer_image_note
+from covey.model.images.platforms import listed_images
+from covey.model.images.reference import Reference
+from covey.model.objects import Node, Service
+from covey.model.specs import ContainerSpec, Platform, ServiceSpec, TaskSpec
 from covey.model.stacks import IMAGE_LABEL
 from covey.model.states import PullPolicy, TaskState
 from covey.model.updates.stable_revision import current_revision
 from manager.images import tag_checks
+from manager.images.runner.tag_checker import TagChecker
+from manager.images.tag_checks import PlatformImages
+from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
+from manager.store.store import Store
 from tests.support.planners.notified_cluster import HOOK, NotifiedCluster
 
 OLD, NEW, NEWEST = (f"sha256:{digit * 64}" for digit in "123")
@@ -37,7 +47,7 @@ class CheckedCluster(NotifiedCluster):
         """A day later, the registry answers so, or with "" not at all. Returns the messages that follow."""
         self.now_ms += DAY_MS
         asked = tag_checks.pulled_tags(self.tables)
-        digests = {each.question: digest for each in asked.values() if digest}
+        digests = {each: "" if digest == each.digest else digest for each in asked.values() if digest}
         self.write(lambda draft: tag_checks.note_answers(draft, asked, digests, self.now_ns()))
         return self.watch(150, plans=False)
 
@@ -83,13 +93,88 @@ def test_an_update_ends_the_note_at_once_and_its_rollback_is_no_news() -> None:
     assert cluster.notes() == []
 
 
+def index(**digits: str) -> PlatformImages:
+    """Read a list of manifests that has, for each architecture, the image whose digest repeats a digit."""
+    entries = [
+        {"digest": f"sha256:{digit * 64}", "platform": {"os": "linux", "architecture": name}}
+        for name, digit in digits.items()
+    ]
+    return listed_images(json.dumps({"manifests": entries}).encode())
+
+
+def make_nodes_amd64(draft: Draft) -> None:
+    for node in list(draft.all(Node)):
+        draft.put(replace(node, description=replace(node.description, platform=Platform("linux", "x86_64"))))
+
+
+class AskedRegistry:
+    """The leader's checker, the store as it needs it, and a registry in which the service's digest stands for `had`."""
+
+    def __init__(self, had: PlatformImages | Exception) -> None:
+        self.cluster = CheckedCluster(web())
+        self.cluster.write(make_nodes_amd64)
+        self.digests, self.asked = {OLD: had}, list[str]()
+        self.checker = TagChecker(cast("Store", self), self.ask_tag, self.ask_digest)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.cluster.tables, name)
+
+    async def update(self, change: Callable[[Draft], None]) -> None:
+        self.cluster.write(change)
+
+    async def ask_tag(self, _image: Reference, _auth: object) -> str:
+        return list(self.digests)[-1]
+
+    async def ask_digest(self, image: Reference, _auth: object) -> PlatformImages:
+        self.asked.append(image.digest)
+        if isinstance(found := self.digests[image.digest], Exception):
+            raise found
+        return found
+
+    def next_day(self, pushed: PlatformImages | None = None) -> list[str]:
+        if pushed:
+            self.digests[f"sha256:{str(len(self.digests) + 1) * 64}"] = pushed
+        self.cluster.now_ms += DAY_MS
+        asyncio.run(self.checker.check_if_due(self.cluster.now_ns()))
+        return self.cluster.watch(150, plans=False)
+
+
+def test_a_push_for_another_platform_is_no_news(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv(CHECKS_VARIABLE, raising=False)
+    registry = AskedRegistry(index(amd64="a", s390x="b"))
+    assert registry.next_day() + registry.asked == []
+    assert registry.next_day(index(amd64="a", s390x="c")) + registry.next_day() == []
+    assert (registry.cluster.notes(), registry.asked) == ([], [NEW, OLD])
+    assert registry.next_day(index(amd64="d", s390x="c")) == TOLD
+    assert registry.next_day(index(amd64="d", s390x="e")) == []
+    assert len(registry.cluster.notes()) == 1
+
+
+@pytest.mark.parametrize(
+    ("had", "has", "told"),
+    [
+        (index(amd64="a"), index(s390x="b"), []),
+        (index(amd64="a"), {NEW: (Platform("linux", "s390x"),)}, []),
+        (index(amd64="a"), index(amd64="a", unknown="b"), []),
+        ({OLD: ()}, index(amd64="1", s390x="b"), []),
+        ({OLD: ()}, {NEW: ()}, TOLD),
+        (NotFound("gone"), index(amd64="a"), TOLD),
+        (Unavailable("down"), index(amd64="a"), []),
+    ],
+    ids=["not yet pushed", "single for another", "attestation", "wrapped", "single", "deleted", "no answer"],
+)
+def test_what_counts_as_a_newer_image(
+    had: PlatformImages | Exception, has: PlatformImages, told: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delenv(CHECKS_VARIABLE, raising=False)
+    assert AskedRegistry(had).next_day(has) == told
+
+
 def test_an_answer_about_a_service_that_has_changed_meanwhile_is_dropped() -> None:
     cluster = CheckedCluster(web())
     asked = tag_checks.pulled_tags(cluster.tables)
     cluster.give(NEWEST)
-    cluster.write(
-        lambda draft: tag_checks.note_answers(draft, asked, {asked[cluster.ids[0]].question: NEW}, 1)
-    )
+    cluster.write(lambda draft: tag_checks.note_answers(draft, asked, {asked[cluster.ids[0]]: NEW}, 1))
     assert cluster.notes() == []
 
 
