@@ -11,6 +11,7 @@
 * `pages`: what visitors see during maintenance, or if no task is ready.
 * `tallies`: its rules that count refusals and response times.
 * `delivery`: what keeps a request from reaching two tasks, and ends it when task or client are gone.
+* `script`: the Lua actions that some of those rules call.
 * `request_log`: the line for each request, the causes of errors, and which of them the node logs.
 * `state`: what a running HAProxy has, read from its answers.
 * `plan`: the commands that lead from the one to the other.

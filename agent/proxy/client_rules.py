@@ -23,7 +23,7 @@ from covey.model.routing.client_rules import (
 from covey.validation.client_rules import deny_entry, rate_entry
 
 from .access import ALLOWED, list_name, short_digest
-from .pages import HTML, maintenance_page
+from .pages import maintenance_page
 
 DENIED, IN_MAINTENANCE = "denied", "maintenance"
 """Values of `txn.refusal`, for answers of the proxy whose status does not tell the cause."""
@@ -157,8 +157,8 @@ MAINTENANCE_RULES = f"""\
     acl gets_page var(txn.refusal) -m found
     # It is no error, although its status would make it one.
     http-request set-log-level info if gets_page
-    http-request return status 503 {HTML} hdr retry-after {limits.maintenance_retry_after_s} \
-lf-string "%[var(txn.page),map_str({PAGES}),b64dec]" if gets_page
+    http-request set-var(txn.html) var(txn.page),map_str({PAGES}),b64dec if gets_page
+    http-request lua.maintenance if gets_page
 """
 """These follow the redirects to HTTPS."""
 

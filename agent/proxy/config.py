@@ -11,11 +11,12 @@ from covey.model.specs import RouteSettings
 from .access import ALLOW_RULES, ALLOWED, LOGIN_RULES, LOGINS, READ_ACCESS
 from .client_address import CLIENT_RULES, PROXIED, TRUSTED
 from .client_rules import MAINTENANCE_RULES, PAGES, RATE_RULES, RATE_TABLES, deny_rules, read_rules
-from .delivery import BACKEND_DELIVERY, DELIVERY_DEFAULTS, DELIVERY_GLOBAL, DELIVERY_RULES, SCRIPT
+from .delivery import BACKEND_DELIVERY, DELIVERY_DEFAULTS, DELIVERY_RULES
 from .pages import UNAVAILABLE_DEFAULTS
 from .paths import ambiguity_rules, route_rules, rule_path_rules
 from .request_log import LOG_RULES, RINGS
 from .route_options import APPLY_OPTIONS, BACKEND_OPTIONS, READ_OPTIONS, STICKY
+from .script import SCRIPT, SCRIPT_FILE
 from .tallies import TALLY_RULES, TALLY_TABLE
 
 CONFIG_FILE = "haproxy.cfg"
@@ -62,7 +63,8 @@ _GLOBAL = f"""\
     # The keys of session tickets would never be rotated.
     ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets
     ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
-{DELIVERY_GLOBAL}
+    lua-load {SCRIPT_FILE}
+
 {RINGS}defaults
     mode http
     balance roundrobin

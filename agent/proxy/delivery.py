@@ -13,27 +13,7 @@ A client sends a request again, unasked, if it is told that nobody has read it: 
 
 from covey import limits
 
-SCRIPT_FILE = "unanswered.lua"
-SCRIPT = """\
--- Written by Covey's agent.
-core.register_action("unanswered", {"tcp-res"}, function(txn)
-    if not txn.req:may_recv() and not txn.req:is_full() then
-        return -- the client has left
-    end
-    local status, text = 502, "the task has not answered\\n"
-    if txn.f:date(0, "ms") - txn:get_var("txn.sent_ms") >= txn.f:cur_server_timeout() then
-        status, text = 504, "the task has not answered in time\\n"
-    end
-    txn:done({status = status, body = text, headers = {["content-type"] = {"text/plain"}}})
-end)
-"""
-_NEEDS_SCRIPT = ".if version_before(2.6.13)"
-
-DELIVERY_GLOBAL = f"""\
-{_NEEDS_SCRIPT}
-    lua-load {SCRIPT_FILE}
-.endif
-"""
+from .tallies import UNANSWERED_RULES
 
 _PROBES, _PROBE_PERIOD_S = 5, 2
 
@@ -66,10 +46,12 @@ DELIVERY_RULES = """\
 """These come last, for requests that go to a task."""
 
 BACKEND_DELIVERY = f"""\
-{_NEEDS_SCRIPT}
+.if version_before(2.8)
     tcp-response inspect-delay 24d
     tcp-response content accept if {{ res.len gt 0 }}
+{UNANSWERED_RULES}.endif
+.if version_before(2.6.13)
     tcp-response content lua.unanswered
 .endif
 """
-"""The last rule is reached when the task's connection has ended, or timed out, without a valid answer."""
+"""The rules after `accept` are reached when the task's connection has ended, or timed out, without a valid answer."""

@@ -3,7 +3,6 @@
 from html import escape
 
 from covey.model.objects import Maintenance
-from covey.model.routing.maintenance_page import in_one_line
 
 _STYLE = "font:1.1rem/1.5 system-ui,sans-serif;max-width:36rem;margin:20vh auto;padding:0 1.5rem"
 
@@ -19,15 +18,15 @@ def _plain_page(title: str, text: str) -> str:
 
 def maintenance_page(maintenance: Maintenance) -> str:
     """Return the user's page, or a plain one with the message."""
-    return in_one_line(maintenance.page) or _plain_page(
+    return maintenance.page or _plain_page(
         "Down for maintenance", maintenance.message or "This site will be back soon."
     )
 
 
-HTML = 'content-type "text/html; charset=utf-8" hdr cache-control no-store'
+_HTML = 'content-type "text/html; charset=utf-8" hdr cache-control no-store'
 _UNAVAILABLE = _plain_page(
     "Temporarily unavailable", "This site cannot answer right now. Please try again in a moment."
 )
 
-UNAVAILABLE_DEFAULTS = f'    http-error status 503 {HTML} hdr retry-after 10 string "{_UNAVAILABLE}\\n"\n'
+UNAVAILABLE_DEFAULTS = f'    http-error status 503 {_HTML} hdr retry-after 10 string "{_UNAVAILABLE}\\n"\n'
 """For a route without a task that takes the request."""

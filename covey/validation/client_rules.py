@@ -8,7 +8,6 @@ from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.objects import Maintenance
 from covey.model.routing.client_rules import CLIENT_PREFIX_IPV6, RATE_UNITS_S, entry_path, rule_paths
-from covey.model.routing.maintenance_page import in_one_line
 from covey.model.specs import ServiceSpec
 
 from .access import allowed_subnet, check_subnets
@@ -82,7 +81,7 @@ def check_maintenance(maintenance: Maintenance) -> None:
     if len(message) > (most := limits.maintenance_message_chars_max):
         problem = f"characters are more than the maximum of {most}; shorten it, or give a page"
         raise invalid("message", len(message), problem)
-    if (size := len(in_one_line(page).encode())) > (most := limits.maintenance_page_bytes_max):
+    if (size := len(page.encode())) > (most := limits.maintenance_page_bytes_max):
         problem = (
             f"bytes are more than the maximum of {most}; leave out images, or link them from another host"
         )

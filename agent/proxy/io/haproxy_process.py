@@ -23,7 +23,7 @@ from covey.model.nodes import conditions
 from covey.model.objects import NodeCondition
 
 from ..config import CONFIG_FILE, EMPTY_FILES, EMPTY_ROOT, SOCKET, USER
-from ..delivery import SCRIPT, SCRIPT_FILE
+from ..script import SCRIPT, SCRIPT_FILE
 
 PROGRAM = "haproxy"
 PROXY_START_S = 30.0

@@ -6,6 +6,5 @@
 * `route_faults`: routes whose requests fail.
 * `access`: who may reach published ports and routes.
 * `client_rules`: the deny list and the rate limits of routes.
-* `maintenance_page`: a user's page as proxies send it.
 * `address_records`: the records that point names at the nodes.
 """

@@ -33,7 +33,7 @@ def test_a_site_goes_into_maintenance_and_out_of_it(dev: DevCluster, tmp_path: P
     assert "in maintenance" in dev.covey("service", "ls")
     (page := tmp_path / "closed.html").write_text("<h1>Closed</h1>\n")
     dev.covey("service", "maintenance", "on", "--page", str(page), "web")
-    dev.until("the page", lambda: client.get(SHOP).text == "<h1>Closed</h1> ")
+    dev.until("the page", lambda: client.get(SHOP).text == "<h1>Closed</h1>\n")
     dev.covey("service", "maintenance", "on", "--allow-from", address_of(OUTSIDE), "web")
     dev.until("the site for its owner", lambda: statuses(dev) == {200})
     dev.covey("service", "maintenance", "off", "web")

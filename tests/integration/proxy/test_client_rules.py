@@ -144,8 +144,12 @@ def test_maintenance_shows_its_page_to_all_but_named_clients_and_counts_no_error
     bed.apply(table((), maintenance=Maintenance(1, page=page)))
     assert get(bed, "192.0.2.9")[:2] == bed.client.get("https://shop.test")[:2] == (503, page)
     assert not bed.wait(bed.proxy.audit).findings
-    bed.apply(table(maintenance=Maintenance(1, page="<p\r\nid=a>b\n</p><pre>c\nd</pre>")))
-    assert bed.client.get(SITE).text == "<p id=a>b </p><pre>c&#10;d</pre>"
+    page = "\ufeff<p\r\nid=a>%0A\n</p><script>// b\nlet c = `d\ne`</script>\n"
+    bed.apply(table(maintenance=Maintenance(1, page=page)))
+    with closing(bed.client.connect(SITE)) as kept:
+        for method, body in (("GET", page), ("HEAD", ""), ("POST", page)):
+            kept.request(method, "/")
+            assert kept.getresponse().read() == body.encode()
     bed.apply(table())
     assert (get(bed, "198.51.100.7").task, traffic(bed).in_maintenance) == ("1", False)
     assert bed.api.read_map("pages.map") == {}
@@ -219,3 +223,20 @@ def test_the_times_of_answers_are_summed_up_and_the_log_can_begin_at_a_time(bed:
         for _ in range(limits.proxy_log_bytes // 800):
             ask(kept, "/" + "x" * 800)
     assert logged(bed, since).kept_since_ns > since.since_ns
+
+
+def test_a_request_without_an_answer_counts_with_the_time_that_it_has_waited(bed: ProxyBed) -> None:
+    bed.start_tasks(1)
+    bed.apply(table())
+    before, began_s = traffic(bed), time.monotonic()
+    with closing(bed.client.connect(SITE)) as leaving:
+        leaving.request("GET", "/?ms=20000")
+        wait_until("the request", lambda: any(e.requests for e in bed.api.read_state().servers.values()))
+        time.sleep(0.5)  # how long it waits is the subject here
+    after = wait_until("its time", lambda: (now := traffic(bed)).answers > before.answers and now)
+    assert after.answers - before.answers == 1
+    assert 490 <= after.answers_ms - before.answers_ms <= (time.monotonic() - began_s) * 1000 + 10
+    bed.apply(table(()))
+    assert (bed.client.get(SITE).status, traffic(bed).answers) == (503, after.answers), (
+        "it waited for no task"
+    )

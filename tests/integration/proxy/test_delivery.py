@@ -127,6 +127,7 @@ def test_a_task_that_is_too_slow_gives_504_once(bed: ProxyBed) -> None:
     with waiting(bed, "wait", "-d", "x=1") as clients:
         assert [each.communicate()[0] for each in clients] == ["200 504 "] * 2
     assert bed.noted("got /wait") == 2
+    assert sum(each.answers_ms for each in bed.proxy.read_traffic()) >= 1_990, "both waits count"
 
 
 @pytest.mark.campaign

@@ -11,7 +11,6 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.feature_level import FEATURE_LEVEL, OLDEST_LEVEL
 from covey.model.networks.tables import ServiceRow
 from covey.model.objects import Maintenance, Node
-from covey.model.routing.maintenance_page import in_one_line
 from covey.model.specs import EndpointSpec, HttpRoute, ServiceSpec
 from covey.parse.access import deny_list, limited_path, rate_limits
 from covey.problems.routes import long_maintenance
@@ -129,7 +128,7 @@ def test_maintenance_replaces_no_task_outlasts_updates_and_is_reported_when_forg
     [
         (Maintenance(message="a", page="b"), "one or the other"),
         (Maintenance(message="a" * 1001), "1001 characters"),
-        (Maintenance(page="<pre>" + "\n" * 4000), "20005 bytes"),
+        (Maintenance(page="é" * 10_000), "20000 bytes"),
         (Maintenance(page="\0"), "control character"),
         (Maintenance(allow_from=("office",)), "'office' is not an address"),
     ],
@@ -142,13 +141,6 @@ def test_a_bad_maintenance_is_refused(asked: Maintenance, said: str) -> None:
 def test_maintenance_needs_a_route() -> None:
     with pytest.raises(FailedPrecondition, match="has no route"):
         close(TrialCluster(endpoint=EndpointSpec()), CLOSED)
-
-
-def test_a_page_keeps_the_line_breaks_that_matter() -> None:
-    page = "<p\r\nid=a>b\nc<PRE>d\n<b\n>e</PRE>\n<script>// f\ng()</script><script type=application/json>{\n}</script>"
-    assert in_one_line(page) == (
-        "<p id=a>b c<PRE>d&#10;<b >e</PRE> <script>// f\u2028g()</script><script type=application/json>{ }</script>"
-    )
 
 
 def test_nothing_new_is_set_while_a_node_runs_the_last_release_and_such_a_node_admits_nobody() -> None:
