@@ -1,7 +1,7 @@
 """The settings that protect a service, and which of them a rollback keeps (ADR "Protections end only on request"). Pure.
 
-A *statement* is what a spec says of one: a digest of its value, `ENDED` if a label turns it off, or else nothing. A
-revision has those of the files that last deployed its service. So a value that differs from them was set by hand.
+A *statement* is what a spec says of one: its entries or a digest of its value, `ENDED` if a label turns it off, or else
+nothing. A revision has those of the files that last deployed its service. So another value was set by hand.
 """
 
 import hashlib
@@ -21,6 +21,7 @@ from covey.model.networks import predefined
 from covey.model.objects import DeployedProtections, Revision
 from covey.model.quantity import duration_text
 from covey.model.routing.access import admitted_anew
+from covey.model.routing.client_rules import entry_path
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import covered_mounts
 from covey.parse import labelled_options as options
@@ -36,7 +37,8 @@ _DIGEST_CHARS = 12
 class ProtectingSetting:
     """One such setting. `field` is its name in `DeployedProtections`, and `off` the word that ends it.
 
-    `values` reads its `options` from a spec, and `text` writes one of those as its flag takes it.
+    `values` reads its `options` from a spec, and `text` writes one of those as its flag takes it. A list whose
+    flag adds entries has an `entry_key`: an entry replaces another with the same key.
     """
 
     field: str
@@ -45,6 +47,7 @@ class ProtectingSetting:
     off: str
     values: Callable[[ServiceSpec], tuple[Any, ...]]
     text: Callable[[Any], str] = str
+    entry_key: Callable[[str], str] | None = None
 
     def is_set(self, spec: ServiceSpec) -> bool:
         """Tell whether a spec has it."""
@@ -56,9 +59,32 @@ class ProtectingSetting:
 
     def statement(self, spec: ServiceSpec) -> str:
         """Return what a spec says of it."""
+        if self.is_set(spec) and self.entry_key:
+            return " ".join(sorted(self.values(spec)[0]))
         if self.is_set(spec):
             return hashlib.sha256(msgspec.json.encode(self.values(spec))).hexdigest()[:_DIGEST_CHARS]
         return ENDED if self.is_labelled(spec) else ""
+
+    def as_labelled(self, spec: ServiceSpec) -> ServiceSpec:
+        """Return a spec with the setting that its labels have."""
+        for option in self.options:
+            spec = option.put(spec, option.labelled(spec.labels))
+        return spec
+
+    def merged(self, said: str, wanted: ServiceSpec, present: ServiceSpec) -> ServiceSpec:
+        """Return `wanted` with the entries of `present`, changed as the files have changed since they `said` that."""
+        assert self.entry_key is not None, "only lists have entries"
+        key, had, (files,), (has,) = (
+            self.entry_key,
+            set(said.split()),
+            self.values(wanted),
+            self.values(present),
+        )
+        added, removed = [each for each in files if each not in had], had.difference(files)
+        replaced = set(map(key, added))
+        entries = (*(e for e in has if e in added or not (e in removed or key(e) in replaced)),)
+        entries += tuple(each for each in added if each not in has)
+        return self.options[0].put(wanted, entries) if entries and set(entries) != set(files) else wanted
 
     def stated(self, deployed: DeployedProtections | None) -> str:
         """Return what the files have said of it."""
@@ -81,11 +107,7 @@ class ProtectingSetting:
         """Return the flags that give a service the setting of a spec."""
         off = DEFAULT if self is BACKUPS and not declines_backups(spec) else self.off
         # These flags add to what the service has.
-        first = (
-            f"--{self.options[0].name} {off} "
-            if self in (DENY_LIST, RATE_LIMIT) and self.is_set(spec)
-            else ""
-        )
+        first = f"--{self.options[0].name} {off} " if self.entry_key and self.is_set(spec) else ""
         return first + " ".join(
             f"--{option.name} {shlex.quote(self.text(value) if value else off)}"
             for option, value in zip(self.options, self.values(spec), strict=True)
@@ -99,7 +121,13 @@ LOGIN: Final = ProtectingSetting(
     "route_login", "login", (options.ROUTE_LOGIN,), "none", lambda s: (s.endpoint.route_login,)
 )
 DENY_LIST: Final = ProtectingSetting(
-    "route_deny", "deny list", (options.ROUTE_DENY,), "none", lambda s: (s.endpoint.route_deny,), ",".join
+    "route_deny",
+    "deny list",
+    (options.ROUTE_DENY,),
+    "none",
+    lambda s: (s.endpoint.route_deny,),
+    ",".join,
+    str,
 )
 RATE_LIMIT: Final = ProtectingSetting(
     "route_rate_limit",
@@ -108,6 +136,7 @@ RATE_LIMIT: Final = ProtectingSetting(
     "none",
     lambda s: (s.endpoint.route_rate_limit,),
     ",".join,
+    entry_path,
 )
 BACKUPS: Final = ProtectingSetting(
     "backup", "backup schedule", (options.BACKUP,), "none", lambda s: (s.backup,), policy_text

@@ -759,7 +759,7 @@ class Scaling(Part, frozen=True):
 
 
 class DeployedProtections(Part, frozen=True):
-    """What stack files have said of each protection: a digest of its value, `none` if they end it, or else nothing."""
+    """What stack files have said of each protection: its entries or a digest, `none` if they end it, or else nothing."""
 
     allow_from: str = ""
     route_login: str = ""

@@ -81,8 +81,15 @@ def down_nodes(view: View) -> dict[str, str]:
 
 
 def removal_warnings(view: View, service: Service) -> list[str]:
-    """Name the nodes that are down, and may go on running a service that is removed."""
-    return may_still_run(service.name, view.find(Task, BY_SERVICE, service.id), down_nodes(view))
+    """Name the nodes that are down, and may go on running a service that is removed. Say that its maintenance ends."""
+    found = may_still_run(service.name, view.find(Task, BY_SERVICE, service.id), down_nodes(view))
+    if service.maintenance is None:
+        return found
+    return [
+        *found,
+        f"the maintenance of {service.name} ends with the service, so visitors reach the site once it is deployed "
+        f"again; `covey service maintenance on {service.name}` then begins a new one",
+    ]
 
 
 def task_message(view: View, task: Task) -> TaskMessage:

@@ -1,11 +1,11 @@
 """Which protections a deploy keeps, and when it is refused (ADR "Protections end only on request"). Pure.
 
 One that a service has stays while the files say the same of it as last time. Otherwise the files decide, but they end it
-only in words.
+only in words. In a deny list and in rate limits, they decide only on the entries that they have changed.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -65,9 +65,15 @@ def keep_in_deploy(view: View, wanted: ServiceSpec, current: Revision) -> KeptPr
         list[ProtectingSetting](),
         list[ProtectingSetting](),
     )
+    present = current.spec
     for each in (each for each in differing(wanted, current.spec) if each.is_set(current.spec)):
         says, said = each.statement(wanted), each.stated(deployed)
-        if says == said or (not says and said == ENDED):
+        if each.entry_key and each.is_set(wanted):
+            if (merged := each.merged(said, wanted, present)) != wanted:
+                # Without the files' label, as after a flag.
+                present = each.copied(replace(merged, labels={}), present)
+                kept.append(each)
+        elif says == said or (not says and said == ENDED):
             kept.append(each)
         elif not says and each is not DUMP:
             ended.append(each)
@@ -83,7 +89,7 @@ def keep_in_deploy(view: View, wanted: ServiceSpec, current: Revision) -> KeptPr
             f"it would leave the network of {owner}, which the files lack, and with it any tunnel there; write "
             f"`network_mode: service:{key}`, or first run `{owner_command(wanted)}`"
         )
-    return _keeping(kept, wanted, current.spec)
+    return _keeping(kept, wanted, present)
 
 
 def check_ports_past_login(
@@ -110,13 +116,20 @@ def keep_in_docker_update(sent: ServiceSpec, current: Revision) -> KeptProtectio
             f"service label {labels}"
         )
     kept = list[ProtectingSetting]()
-    for each in (each for each in present if each.is_labelled(sent) and not each.is_labelled(has)):
-        asked = sent
-        for option in each.options:
-            asked = option.put(asked, option.labelled(sent.labels))
-        if each.statement(asked) == each.stated(current.deployed_protections):
+    source = has
+    for each in (each for each in present if each.is_labelled(sent)):
+        asked, is_labelled = each.as_labelled(sent), each.is_labelled(has)
+        said = (
+            each.statement(each.as_labelled(has))
+            if is_labelled
+            else each.stated(current.deployed_protections)
+        )
+        if not is_labelled and each.statement(asked) == said:
             sent, kept = asked, [*kept, each]
-    merged = _keeping(kept, sent, has)
+        elif each.entry_key and each.is_set(asked) and (entries := each.merged(said, asked, has)) != asked:
+            # The label stays, and tells the next update which entries were the files'.
+            sent, kept, source = asked, [*kept, each], each.copied(entries, source)
+    merged = _keeping(kept, sent, source)
     check_ports_past_login(merged.spec, has, "the service label covey.allow-from=any")
     return merged
 
@@ -124,7 +137,11 @@ def keep_in_docker_update(sent: ServiceSpec, current: Revision) -> KeptProtectio
 def with_replaced_labels(service: Service, current: Revision, revision: Revision) -> Revision:
     """Remember what a label has said when a flag replaces it, in a stack that only Docker's clients deploy."""
     had, has = current.spec, revision.spec
-    said = {e.field: e.statement(had) for e in PROTECTIONS if e.is_labelled(had) and not e.is_labelled(has)}
+    said = {
+        e.field: e.statement(e.as_labelled(had))
+        for e in PROTECTIONS
+        if e.is_labelled(had) and not e.is_labelled(has)
+    }
     if not said or service.last_deploy is not None or not stack_of(has.labels):
         return revision
     deployed = replace(current.deployed_protections or DeployedProtections(), **said)
@@ -224,6 +241,22 @@ def unprotected_requests(
         if not protection.statement(current_revision(view, service).spec):
             other = "" if name in after else "; or first change the routes with `covey service`"
             yield FailedPrecondition(_move_text(name, whats, loser_name, protection) + other)
+
+
+def ended_maintenance(
+    view: View, before: Mapping[str, ServiceSpec], after: Mapping[str, ServiceSpec], closed: Container[str]
+) -> Iterator[FailedPrecondition]:
+    """The same for the requests of the services that were in maintenance, whose names are `closed`."""
+    taken = defaultdict[tuple[str, str], list[str]](list)
+    for what, loser, taker in moved_requests(view, list(before.values()), list(after.values())):
+        if loser.name in closed and (service := find_named(view, taker.name)) and service.maintenance is None:
+            taken[taker.name, loser.name].append(f"route {what}")
+    for (name, loser_name), whats in taken.items():
+        yield FailedPrecondition(
+            f"service {name}: it would take {listed(whats)} from {loser_name}, but not its maintenance, so visitors "
+            f"would reach the site; first run `covey service maintenance off {loser_name}`, or deploy {name} with "
+            "another route and put it into maintenance too"
+        )
 
 
 def _move_text(taker: str, taken: Sequence[str], loser: str, protection: ProtectingSetting) -> str:

@@ -48,6 +48,7 @@ from manager.control.services.details import removal_warnings
 from manager.control.services.image_volumes import unused_volume_notes
 from manager.control.services.kept_protections import (
     check_ports_past_login,
+    ended_maintenance,
     keep_in_deploy,
     statements_of,
     unprotected_moves,
@@ -180,7 +181,7 @@ class _StackWriter:
         for spec in self._stack.services:
             parts += self._try(f"service {spec.name}", partial(self._service, spec, present.get(spec.name)))
         self._check_ports(parts, before)
-        self._check_moves(before)
+        self._check_moves(before, {name for name, each in present.items() if each.maintenance is not None})
         self._raise_refusals()
         self._order.hold(self._stack.services)
         self._warnings += self._order.warnings
@@ -309,7 +310,7 @@ class _StackWriter:
             except Refused as error:
                 self._refusals.append(reworded(error, f"service {name}: {error}"))
 
-    def _check_moves(self, before: dict[str, ServiceSpec]) -> None:
+    def _check_moves(self, before: dict[str, ServiceSpec], closed: set[str]) -> None:
         """Refuse what loses a protection by going to another service. That shows only once all are written."""
         if not self._refusals:
             services = services_of(self._draft, self._stack.name)
@@ -318,6 +319,7 @@ class _StackWriter:
             self._refusals += unprotected_moves(before, after, sorted(after.keys() & self._stack.members))
             if not self._stack.is_part:
                 self._refusals += unprotected_requests(self._draft, before, after)
+                self._refusals += ended_maintenance(self._draft, before, after, closed)
 
     # --- networks ----------------------------------------------------------------------------------
 

@@ -15,7 +15,7 @@ from covey.docker_json.parse.services import updated_service
 from covey.errors import FailedPrecondition
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.backup_schedules import declines_backups, takes_default
-from covey.model.objects import Cluster, Revision
+from covey.model.objects import Cluster, Maintenance, Revision
 from covey.model.placement.sidecars import with_owner
 from covey.model.specs import ServiceSpec, StoredFileSpec
 from covey.model.stacks import StackSpecs
@@ -26,9 +26,10 @@ from covey.v1 import specs_pb2
 from covey.wire.codec import to_message
 from manager.control.files.changes import create_file
 from manager.control.services.changes import create_service, get_service
+from manager.control.services.route_rules import set_maintenance
 from manager.orchestrator.automatic_rollback import restore
 from manager.releases.automatic_rollback import roll_back_release
-from manager.releases.stacks import stored_history
+from manager.releases.stacks import services_of, stored_history
 from manager.store.draft import Draft
 from manager.store.lookup import history_of
 from manager.store.store import Store
@@ -52,6 +53,10 @@ class Setting(NamedTuple):
 
     def label(self, text: str) -> dict[str, str]:
         return {f"covey.{self.name}": text}
+
+    def after(self, text: str) -> str:
+        """What a service has once the files change to `text`, if a flag had set `second`."""
+        return f"{self.second},{text}" if self.name in ADDING else text
 
     def is_in(self, spec: ServiceSpec, text: str) -> bool:
         option = option_like(self.name)
@@ -181,7 +186,7 @@ async def test_what_was_set_by_hand_stays_until_the_files_change_it(
     await shop.deploy(files(*keys, "user: nobody"))
     assert setting.is_in(shop.spec, setting.second)
     await shop.deploy(files(setting.key(setting.third)))
-    assert setting.is_in(shop.spec, setting.third)
+    assert setting.is_in(shop.spec, setting.after(setting.third))
 
 
 @each_setting
@@ -226,7 +231,7 @@ async def test_what_was_set_by_hand_before_the_upgrade_stays(
         assert setting.is_in(shop.spec, setting.second)
     await shop.forget_statements()
     await shop.deploy(files(setting.key(setting.third)))
-    assert setting.is_in(shop.spec, setting.third)
+    assert setting.is_in(shop.spec, setting.after(setting.third))
 
 
 async def test_a_list_covers_ports_and_routes_that_the_files_change(shop: Shop) -> None:
@@ -527,3 +532,88 @@ async def test_a_rollback_does_not_end_the_default_backups(shop: Shop, door: str
     await shop.deploy(files("user: nobody"))
     await shop.roll_back_by(door)
     assert (shop.spec.task.container.user, takes_default(shop.spec)) == ("", True)
+
+
+@pytest.mark.parametrize("by_docker", [False, True])
+@pytest.mark.parametrize(
+    ("name", "first", "by_hand", "steps"),
+    [
+        (
+            "route-deny",
+            "10.0.0.1",
+            "10.0.0.2",
+            {
+                "10.0.0.1,10.0.0.3": "10.0.0.1,10.0.0.2,10.0.0.3",
+                "10.0.0.3": "10.0.0.2,10.0.0.3",
+                "none": "none",
+            },
+        ),
+        (
+            "route-deny",
+            "10.0.0.1",
+            "10.0.0.2",
+            {"10.0.0.1,10.0.0.2": "10.0.0.1,10.0.0.2", "10.0.0.1": "10.0.0.1"},
+        ),
+        (
+            "route-rate-limit",
+            "5/s,/a=1/m",
+            "/a=2/m",
+            {"6/s,/a=1/m": "/a=2/m,6/s", "6/s": "/a=2/m,6/s", "6/s,/a=3/m": "6/s,/a=3/m"},
+        ),
+    ],
+)
+async def test_files_change_only_their_own_entries(
+    shop: Shop, by_docker: bool, name: str, first: str, by_hand: str, steps: dict[str, str]
+) -> None:
+    setting = Setting(name, first, by_hand, "", "none")
+
+    async def deploy(text: str) -> None:
+        await (
+            shop.docker_deploy(setting.label(text)) if by_docker else shop.deploy(files(setting.key(text)))
+        )
+
+    await shop.deploy(files())
+    await shop.store.update(lambda draft: draft.put(replace(shop.web, last_deploy=None)))
+    await deploy(first)
+    await shop._update([f"--{name}", by_hand])
+    for text, result in steps.items():
+        for _ in range(2):
+            await deploy(text)
+            assert setting.is_in(shop.spec, result), text
+            await shop._update(["--hostname", "other"])
+            assert setting.is_in(shop.spec, result), text
+
+
+async def test_a_deploy_does_not_open_a_site_in_maintenance_and_a_removal_says_that_it_ends(
+    shop: Shop,
+) -> None:
+    async def deploy(**routes: str) -> None:
+        specs = (
+            replace(specs_of(file_of(f"x-route: {route}")).services[0], name=f"shop_{name}")
+            for name, route in routes.items()
+        )
+        request = pb.DeployStackRequest(
+            name="shop",
+            feature_level=FEATURE_LEVEL,
+            networks=[to_message(each, specs_pb2.NetworkSpec) for each in files().networks],
+            services=[to_message(each, specs_pb2.ServiceSpec) for each in specs],
+            resolve_images=pb.RESOLVE_IMAGES_NEVER,
+            prune=True,
+        )
+        await shop.stacks._deploy_stack(request, CALLER)
+
+    async def close(name: str) -> str:
+        service = services_of(shop.store, "shop")[name]
+        await shop.store.update(lambda draft: set_maintenance(draft, service, Maintenance(), 1))
+        return service.id
+
+    await deploy(web="a.test")
+    await close("shop_web")
+    for routes in ({"app": "a.test"}, {"web": "a.test", "app": "a.test/api"}):
+        with pytest.raises(FailedPrecondition, match=r"shop_app: it would take .*maintenance off shop_web`"):
+            await deploy(**routes)
+    await deploy(web="a.test", app="b.test")
+    request = pb.RemoveServiceRequest(service_id=await close("shop_app"))
+    await deploy(app="a.test")
+    (said,) = (await shop.services._remove_service(request, CALLER)).warnings
+    assert said.startswith("the maintenance of shop_app ends")
