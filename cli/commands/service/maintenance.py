@@ -1,11 +1,12 @@
 """`covey service maintenance`."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
 import click
 from click import echo
+from msgspec.structs import replace
 
 from cli.app import as_usage_error, print_warnings, run
 from cli.docker_compat import DockerCompatGroup
@@ -41,7 +42,7 @@ def maintenance() -> None:
     )
 )
 @_services
-@click.option("--message", default="", metavar="TEXT", help="Show this text on a plain page.")
+@click.option("--message", metavar="TEXT", help="Show this text on a plain page; '' shows the standard text.")
 @click.option(
     "--page",
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
@@ -51,24 +52,29 @@ def maintenance() -> None:
     "--allow-from",
     multiple=True,
     metavar="CIDR",
-    help="Let these addresses and subnets still reach the site. Repeat it, or use commas.",
+    help="Let these addresses and subnets still reach the site. Repeat it, or use commas; none admits nobody.",
 )
 @click.pass_obj
 def on(
-    host: Host, services: Sequence[str], message: str, page: Path | None, allow_from: Sequence[str]
+    host: Host, services: Sequence[str], message: str | None, page: Path | None, allow_from: Sequence[str]
 ) -> None:
     """Answer the requests to the routes of services with 503 and a page.
 
-    No task is restarted, and deploys do not end it. A second call replaces the message, the page and the addresses.
+    No task is restarted, and deploys do not end it. A second call keeps what it does not give.
     """
 
     def checked() -> Maintenance:
-        asked = Maintenance(0, _text(message), _read(page) if page else "", _admitted(allow_from))
+        asked = Maintenance(0, _text(message or ""), _read(page) if page else "", _admitted(allow_from))
         check_maintenance(asked)
         return asked
 
     asked = as_usage_error(checked)
-    run(lambda: _set(host, services, asked))
+
+    def changed(had: Maintenance) -> Maintenance:
+        shown = had if message is None and page is None else asked
+        return replace(shown, allow_from=(asked if allow_from else had).allow_from)
+
+    run(lambda: _set(host, services, changed))
 
 
 @maintenance.command(epilog=example("covey service maintenance off web"))
@@ -87,31 +93,40 @@ def _text(message: str) -> str:
 
 def _read(page: Path) -> str:
     try:
-        text = page.read_text(encoding="utf-8-sig")
+        text = page.read_bytes().decode()
     except UnicodeError:
         raise InvalidArgument(f"{page} is not text in UTF-8; save it again as that") from None
-    if not text.strip():
+    if not text.removeprefix("\N{BYTE ORDER MARK}").strip():
         raise InvalidArgument(f"{page} is empty; give a file with HTML, or use --message")
     return text
 
 
 def _admitted(texts: Sequence[str]) -> tuple[str, ...]:
-    subnets = allow_list(",".join(texts)) if texts else ()
-    if texts and not subnets:
+    if not texts or [each.strip().lower() for each in texts] == ["none"]:
+        return ()
+    if not (subnets := allow_list(",".join(texts))):
         raise InvalidArgument(
-            "with --allow-from any, nobody would see the page; name addresses, or leave it out"
+            "with --allow-from any, nobody would see the page; name addresses, or write none"
         )
     return subnets
 
 
-async def _set(host: Host, names: Sequence[str], asked: Maintenance | None) -> None:
+async def _set(host: Host, names: Sequence[str], change: Callable[[Maintenance], Maintenance] | None) -> None:
     async with connect(host) as cluster:
         services = [(await cluster.get_service(name)).service for name in names]
         for each in services:
+            asked = change(each.maintenance or Maintenance()) if change else None
             if asked is not None or each.maintenance is not None:
                 print_warnings(await retry_on_conflict(partial(set_maintenance, cluster, each.id, asked)))
-            echo(f"{each.name} is {'not ' if asked is None else ''}in maintenance")
-        await _confirm(cluster, {each.name for each in services}, is_on=asked is not None)
+            echo(_state(each.name, asked))
+        await _confirm(cluster, {each.name for each in services}, is_on=change is not None)
+
+
+def _state(name: str, now: Maintenance | None) -> str:
+    if now is None:
+        return f"{name} is not in maintenance"
+    admitted = f"only {', '.join(now.allow_from)}" if now.allow_from else "nobody"
+    return f"{name} is in maintenance; its routes admit {admitted}"
 
 
 async def _confirm(cluster: ClusterClient, names: set[str], *, is_on: bool) -> None:

@@ -106,7 +106,7 @@ EXPECTED = {
         r"its routes deny 203\.0\.113\.7/32",
     ),
     "show-a-maintenance-page.md": (
-        r"shop is in maintenance",
+        r"shop is in maintenance; its routes admit only 192\.0\.2\.7/32",
         r"1/1 \(in maintenance\)",
         r"shop is not in maintenance",
     ),
