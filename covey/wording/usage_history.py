@@ -99,6 +99,17 @@ def table_notes(total: Usage, unless: str = "") -> Iterator[str]:
         yield f"PEAK AT is the beginning of a step of {total.step_s // 60} minutes"
 
 
+def range_notes(total: Usage, since_s: int, until_s: int, now_s: int) -> Iterator[str]:
+    """Name the range that whole steps cover, if it is more than a fifth longer than the one that was asked for."""
+    added_s = max(since_s - total.start_s, 0) + max(min(total.end_s, now_s) - until_s - 1, 0)
+    if 5 * added_s > until_s + 1 - since_s:
+        end = "now" if total.end_s > now_s else minute_text(total.end_s)
+        yield (
+            f"the figures are from {minute_text(total.start_s)} to {end}, because the history has steps of "
+            f"{counted(total.step_s // 60, 'minute')}"
+        )
+
+
 def gap_text(usage: Usage, begin_s: int, end_s: int) -> str:
     """Say when a gap was. One that lasts has no end."""
     begin = minute_text(begin_s)

@@ -150,6 +150,7 @@ async def _print_history(
             click.echo(json.dumps(wording.history_json(*each), ensure_ascii=False))
     else:
         click.echo(table(list(wording.FIELD_HEADERS.values()), (list(row.values()) for row in rows)))
+    print_notes(wording.range_notes(history.total, since_s, until_s, time.time_ns() // 10**9))
     if form != "json":
         print_notes(wording.table_notes(history.total, unless))
         print_notes([wording.SUM_NOTE] if any(usage.is_sum for *_, usage in shown) else [])

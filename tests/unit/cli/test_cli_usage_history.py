@@ -7,7 +7,7 @@ import pytest
 
 from cli.app import run_command
 from covey.errors import NotFound
-from covey.wording.usage_history import SUM_NOTE
+from covey.wording.usage_history import SUM_NOTE, range_notes
 from tests.support.monitoring.dashboard_pages import START, NodesWithUsage, node
 
 STATS = "cli.commands.container.stats"
@@ -47,3 +47,15 @@ def test_a_range_that_makes_no_sense_is_refused(
 ) -> None:
     assert run_command(["-H", "unix:///unused", *words.split()]) != 0
     assert said in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("since_s", "until_s", "now_s", "end"),
+    [(50, 130, 130, "now"), (0, 125, 999, "2024-10-04 00:03"), (0, 179, 999, ""), (10, 130, 130, "")],
+)
+def test_a_note_names_a_range_that_whole_steps_make_much_longer(
+    since_s: int, until_s: int, now_s: int, end: str
+) -> None:
+    total = Mock(start_s=START, end_s=START + 180, step_s=60)
+    said = f"the figures are from 2024-10-04 00:00 to {end}, because the history has steps of 1 minute"
+    assert list(range_notes(total, START + since_s, START + until_s, START + now_s)) == [said] * bool(end)
