@@ -7,6 +7,7 @@ import sqlite3
 import subprocess
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from datetime import datetime
 from itertools import count, pairwise
@@ -212,3 +213,20 @@ def test_after_a_fallback_to_files_staging_and_a_copy_still_get_the_dump(own: De
     mounts = ("--mount=source=rows,target=/db", "--mount=source=files,target=/files")
     refusal = own.refused("service", "create", "--name=two", *mounts, "--backup-command=cat /db/x", own.tools)
     assert "add dump-covers=PATH" in refusal
+
+
+@pytest.mark.campaign
+def test_the_target_of_a_restore_is_started_again_after_the_loss_of_the_leader(own: DevCluster) -> None:
+    def is_stopped() -> bool:
+        return own.call(lambda client: client.get_service(shop.check)).service.stopped
+
+    shop = Shop(own, "sqlite")
+    own.covey("backup", "run", shop.name, timeout_s=300)
+    with ThreadPoolExecutor(1) as pool:
+        restore = pool.submit(own.refused, "backup", "restore", shop.name, "--into", shop.check, "--force")
+        own.until("its stop", is_stopped)
+        own.kill("m1", "manager")
+        restore.result()
+    own.until_agents_answer()
+    own.until("its start", lambda: not is_stopped())
+    shop.back_up_and_check()
