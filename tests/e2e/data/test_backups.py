@@ -331,8 +331,11 @@ def test_a_backup_gives_way_and_survives_a_file_that_shrinks(
     assert "another command needs volume" in disturbed(
         lambda: dev.covey("volume", "backup", "saved", "-o", str(tmp_path / "tar"))
     )
-    assert "cannot be read" in disturbed(lambda: os.truncate(large, 1))
     assert [len(each["backups"]) for each in dev.rows("backup", "ls")] == [1]
+    assert disturbed(lambda: os.truncate(large, 1)) == "", "restic saves as much as it could read"
+    assert [len(each["backups"]) for each in dev.rows("backup", "ls")] == [2]
+    dev.covey("backup", "cp", "app", "/data/large", str(tmp_path))
+    assert (tmp_path / "large").read_bytes()[:1] == large.read_bytes()
     assert dev.covey("backup", "run", "app").startswith(f"{name}:")
 
 
