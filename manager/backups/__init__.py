@@ -14,7 +14,6 @@
 * `restore_warnings`: what a restore cannot close, hold back or undo.
 * `restore_plan`: where the backups that people have chosen go.
 * `restore_progress`: what the store notes before, during and after a restore.
-* `restore_stops`: starts the services that a restore has stopped.
 * `cluster_restore`: what the restore of a cluster changes about its series and dumps.
 
 Invariants:

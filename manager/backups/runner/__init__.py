@@ -7,6 +7,7 @@ Scheduled backups, which `manager.backups` plans:
 * `backup_loop`: runs the planner on the leader, and starts attempts and checks.
 * `attempts`: carries out one attempt to make a backup, or one check.
 * `restorer`: carries out a restore. `load_lease` stores that its dump is being loaded.
+* `restore_stops`: starts the services that a restore has stopped.
 * `destination_access`: lets only one attempt, check or command at a time change a series.
 
 The backup file has all of a cluster's desired state, and is written while the cluster runs:

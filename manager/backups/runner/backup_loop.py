@@ -16,12 +16,12 @@ from covey.errors import Refused, Unavailable
 from covey.io.clock import now_ms
 from covey.io.waiting import aligned_s, within
 from manager.backups.planner import BackupAttempt, BackupPlanner
-from manager.backups.restore_stops import start_after, stopping_restores
 from manager.backups.sources import BackupItem
 from manager.store.store import Store
 
 from .attempts import Attempts
 from .destination_access import DestinationAccess
+from .restore_stops import start_after, stopping_restores
 
 BACKUP_PLAN_PERIOD_S = 1.0  # a request or a finished attempt starts the next pass at once
 

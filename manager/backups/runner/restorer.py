@@ -51,7 +51,6 @@ from manager.backups.restore_progress import (
     set_awaits_dump,
     task_of,
 )
-from manager.backups.restore_stops import start_after
 from manager.backups.restore_target import is_bound
 from manager.control.services.changes import start_service, stop_service
 from manager.dispatcher.call_node import CallNode, last_response
@@ -60,6 +59,8 @@ from manager.store.store import Store
 from manager.volumes.mounts import mounted_volumes
 from manager.volumes.records import at_place
 from manager.volumes.restores import is_restoring, restoring_text
+
+from .restore_stops import start_after
 
 TASK_POLL_S = 0.2
 TAKEOVER_WAIT_S = 15.0  # for a waiting task to be assigned to the restored volumes
