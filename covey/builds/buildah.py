@@ -188,7 +188,7 @@ class Buildah:
         return self._images[name, platform]
 
     def _described(self, image_id: str) -> dict[str, Any]:
-        return json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"])
+        return dict(json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"]))
 
     def _stored(self, name: str, platform: str) -> str:
         """Return the id of the store's image of a name, if there is one and it is for this platform."""
