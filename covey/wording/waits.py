@@ -79,7 +79,12 @@ class WaitTexts:
             return f"waits until node {nodes} has listed its volumes, which may include {_what(volume)}"
         assert volume.operation is not None, "it is busy"
         if volume.operation.kind is OperationKind.RESTORE:
-            return f"waits for the restore of its volumes to finish; see `covey service why {service}`"
+            finish = volume.operation.finish
+            how = f"to finish it: `{advice_command(finish, self._known.node_names)}`; " if finish else ""
+            return (
+                "waits for the restore of its volumes, which is still running, or was interrupted; "
+                f"{how}see `covey service why {service}`"
+            )
         target = self._known.node_names.shown(volume.operation.to_node_id)
         what = "prepared for its standby" if is_restarting(volume) else f"moved to node {target}"
         return f"waits while volume {volume.name} is {what}"

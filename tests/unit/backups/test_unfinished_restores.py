@@ -34,6 +34,7 @@ from manager.store.lookup import find_service
 from manager.volumes.restores import check_not_restoring
 from tests.support.planners.backup_clusters import MINUTE_S, BackupCluster
 from tests.support.planners.data_cluster import DataCluster, mount, with_mounts
+from tests.support.planners.problems import problems_of
 
 BOTH = (mount("data"), mount("more"))
 
@@ -81,6 +82,17 @@ def test_a_service_that_is_created_later_waits_too(cluster: BackupCluster, words
     cluster.start_empty(id)
     cluster.run(2)
     assert cluster.where(id) == ["c"]
+
+
+def test_the_status_names_the_command_that_finishes_an_interrupted_restore(cluster: BackupCluster) -> None:
+    cluster.only("c")
+    cluster.volume("c", "data", used=True)
+    cluster.begin_restore(plan_of(cluster, "c"))
+    id = cluster.deploy("db")
+    cluster.wait(10 * MINUTE_S)
+    said = "or was interrupted; to finish it: `covey backup restore again`"
+    assert [said in each.status.err for each in cluster.live(id)] == [True]
+    assert said in "\n".join(each.text for each in problems_of(cluster))
 
 
 def test_the_task_of_a_lost_node_waits_for_the_end_of_the_restore(cluster: BackupCluster) -> None:
