@@ -284,7 +284,7 @@ def _update_series(
         # Release 0.4.0 could store fewer attempts than have finished.
         series = replace(series, attempts=max(series.attempts, series.finished))
         if series.address not in ("", cluster.backups.address):  # the good backups are at another destination
-            series = _without_backups(series)
+            series = replace(_without_backups(series), owed_ns=series.owed_ns or now_ns)
         if cluster.volumes_migrated:
             series = with_first_stamps(series, item.volumes)
         times = following(series.schedule, spec.backup.schedule, now_ns, stopped=stopped)

@@ -2,6 +2,9 @@
 
 An attempt has the node write a snapshot, marks the snapshot as whole, and removes the backups that have expired. For
 the cluster's own series, the leader writes the snapshot; `own` is the data then, and otherwise None.
+
+An attempt or check keeps to one destination, the `address` of its `known` series. Once the cluster has another one, it
+records nothing more, and the planner begins it again.
 """
 
 # shell: commits results, calls nodes and runs restic
@@ -11,11 +14,12 @@ import logging
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import TypeVar
 
 from msgspec.structs import replace
 
 from covey import limits
-from covey.backups.io.catalog import SeriesContents
+from covey.backups.io.catalog import Catalog, SeriesContents
 from covey.backups.io.restic import Restic
 from covey.backups.retention import expired, next_backup, shrunk_from
 from covey.backups.tags import bounded_warnings
@@ -40,6 +44,7 @@ from covey.v1 import backups_pb2 as pb
 from covey.v1 import objects_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.codec import from_message, to_message
+from manager.backups.destination import settings_of
 from manager.backups.known_series import unknown_loss
 from manager.backups.planner import (
     BackupAttempt,
@@ -68,6 +73,7 @@ from .cluster_series import ClusterData, ClusterSeries
 from .destination_access import DestinationAccess
 
 log = logging.getLogger(__name__)
+_T = TypeVar("_T")
 
 
 class Attempts:
@@ -90,47 +96,68 @@ class Attempts:
     async def back_up(self, attempt: BackupAttempt) -> bool:
         """Make one attempt, and tell whether it has succeeded. If it is cancelled, the planner finds it interrupted."""
         name, source, contents = attempt.series.id, attempt.series.source, None
+        is_ready, known = bool(attempt.series.address), self._with_address(attempt.series)
+        attempt = attempt._replace(series=known)
         if covered := self._covered.get(slot_name(source)):
             attempt = attempt._replace(item=without_covered(attempt.item, covered))
         try:
             if attempt.obstacle:
                 raise FailedPrecondition(attempt.obstacle)
             own = None if source.service else self._own.data(source)
-            contents = await self._open(attempt.series, is_ready=bool(attempt.series.address))
+            contents = await self._open(known, is_ready=is_ready)
             backups, now_ns = contents.series.backups, time.time_ns()
-            attempt = await self._store.update(
-                partial(stamp_attempt, attempt=attempt, backups=backups, now_ns=now_ns)
+            attempt = await self._update(
+                known, partial(stamp_attempt, attempt=attempt, backups=backups, now_ns=now_ns)
             )
             made, contents = await self._save_whole(attempt, contents, own)
         except Exception as error:  # noqa: BLE001  whatever restic or a node has said, only this attempt fails
             log.warning("the backup of %s has failed: %s", name, text := _text(name, error))
             is_unready = isinstance(error, NotFound | Unauthenticated)
             await self._record(
-                partial(record_end, attempt=attempt, error=text, failed=True, is_unready=is_unready)
+                known, partial(record_end, attempt=attempt, error=text, failed=True, is_unready=is_unready)
             )
             if contents is not None:
-                await self._remove_leftovers(contents.series)
+                await self._remove_leftovers(known)
             return False
         log.info("made backup %s of %s, with %d bytes", made.id, name, made.size_bytes)
         text = await self._remove_old(attempt, contents, made, own.lacks if own else "")
-        await self._record(partial(record_end, attempt=attempt, error=text, failed=False))
+        await self._record(known, partial(record_end, attempt=attempt, error=text, failed=False))
         return True
 
     async def check(self, series: BackupSeries, policy: BackupPolicy) -> None:
         """Check a series and its entry in the catalog."""
+        series = self._with_address(series)
         try:
             contents = await self._open(series, is_ready=False)
             try:
                 if contents.snapshots:
                     await self._check(series, policy, contents.series)
             except Corrupt as error:
-                await self._leave_damaged(contents.series, str(error))
+                await self._leave_damaged(series, contents.series, str(error))
         except Exception as error:  # noqa: BLE001  only this check fails
-            await self._note_unchecked(series.id, error)
+            await self._note_unchecked(series, error)
 
-    async def _record(self, change: Callable[[Draft], None]) -> None:
+    def _with_address(self, series: BackupSeries) -> BackupSeries:
+        return replace(series, address=series.address or settings_of(self._store).address)
+
+    def _catalog(self, known: BackupSeries) -> Catalog:
+        """Return the catalog with the present password and access keys, which may change during an attempt."""
+        catalog = self._access.catalog()
+        _check_address(known, catalog.destination.shown)
+        return catalog
+
+    async def _update(self, known: BackupSeries, change: Callable[[Draft], _T]) -> _T:
+        """Store what was made or found at the address of a series. Raises if that is no longer the destination."""
+
+        def checked(draft: Draft) -> _T:
+            _check_address(known, settings_of(draft).address)
+            return change(draft)
+
+        return await self._store.update(checked)
+
+    async def _record(self, known: BackupSeries, change: Callable[[Draft], None]) -> None:
         try:
-            await self._store.update(change)
+            await self._update(known, change)
         except (Refused, Unavailable) as error:
             # The planner then finds the attempt interrupted, or the check still due.
             log.warning("cannot record the result of a backup: %s", error)
@@ -146,41 +173,45 @@ class Attempts:
         Unless the series `is_ready` and in the catalog, its entry, repository and keys are set up where they are
         missing. If the repository is damaged and the cluster is not paused, the series moves to a new one.
         """
-        catalog, checks = self._access.catalog(), not self._cluster().is_paused
+        catalog, checks = self._catalog(known), not self._cluster().is_paused
         if not is_ready or (series := await catalog.entry(known.id)) is None:
             new = SeriesEntry(known.id, known.source, name_of_node(self._store, known.node_id))
             async with self._access.as_owner:
-                catalog = self._access.catalog()
+                catalog = self._catalog(known)
                 series = await catalog.begin(new, has_backups=checks and bool(known.good_id))
         contents = await catalog.contents(series)
         if checks and (
             damage := contents.damage or known.restore_error or unknown_loss(known, contents.series)
         ):
-            return await self._leave_damaged(series, damage)
+            return await self._leave_damaged(known, series, damage)
         return contents
 
-    async def _leave_damaged(self, series: SeriesEntry, damage: str) -> SeriesContents:
+    async def _leave_damaged(self, known: BackupSeries, series: SeriesEntry, damage: str) -> SeriesContents:
         """Move a series to a new repository, record the `damage` of the old one, and read the series again."""
         log.warning("series %s continues in a new repository: %s", series.name, damage)
         async with self._access.as_owner:
-            series = await self._access.catalog().move_to_new_repository(series)
-        await self._record(partial(record_damage, name=series.name, text=damage, now_ns=time.time_ns()))
-        return await self._access.catalog().contents(series)
+            series = await self._catalog(known).move_to_new_repository(series)
+        await self._record(
+            known, partial(record_damage, name=series.name, text=damage, now_ns=time.time_ns())
+        )
+        return await self._catalog(known).contents(series)
 
     async def _check(self, known: BackupSeries, policy: BackupPolicy, series: SeriesEntry) -> None:
         """Have restic check the present repository of a series. Damage raises `Corrupt`; other failures are recorded."""
         reads = reads_data(known, policy, time.time_ns())
         try:
-            restic = Restic(await self._access.catalog().repository(series))
+            restic = Restic(await self._catalog(known).repository(series))
             await restic.check(limits.backup_data_read_bytes if reads else 0)
         except (Refused, Unavailable) as error:
-            await self._note_unchecked(known.id, error)
+            await self._note_unchecked(known, error)
         else:
-            await self._record(partial(record_check, name=known.id, now_ns=time.time_ns(), has_read=reads))
+            await self._record(
+                known, partial(record_check, name=known.id, now_ns=time.time_ns(), has_read=reads)
+            )
 
-    async def _note_unchecked(self, name: str, error: Exception) -> None:
-        log.warning("series %s could not be checked: %s", name, text := _text(name, error))
-        await self._record(partial(record_check, name=name, now_ns=time.time_ns(), error=text))
+    async def _note_unchecked(self, known: BackupSeries, error: Exception) -> None:
+        log.warning("series %s could not be checked: %s", known.id, text := _text(known.id, error))
+        await self._record(known, partial(record_check, name=known.id, now_ns=time.time_ns(), error=text))
 
     # --- saving ---
 
@@ -196,17 +227,18 @@ class Attempts:
         except Corrupt as error:
             if self._cluster().is_paused:
                 raise
-            return await self._save(attempt, await self._leave_damaged(contents.series, str(error)), own)
+            contents = await self._leave_damaged(attempt.series, contents.series, str(error))
+            return await self._save(attempt, contents, own)
 
     async def _save(
         self, attempt: BackupAttempt, before: SeriesContents, own: ClusterData | None
     ) -> tuple[Backup, SeriesContents]:
         """Write a snapshot, mark it as whole, and record it. Returns the backup, and the series' contents with it."""
-        catalog, series, at_ns = self._access.catalog(), before.series, time.time_ns()
+        catalog, series, at_ns = self._catalog(attempt.series), before.series, time.time_ns()
         note = partial(record_success, attempt=attempt, address=catalog.destination.shown)
         # If the newest backup has the same data, nothing is written, and that backup counts as made now.
         if own is not None and not attempt.by_hand and before.newest_has(own.tag):
-            await self._store.update(partial(note, made=replace(series.backups[-1], at_ns=at_ns)))
+            await self._update(attempt.series, partial(note, made=replace(series.backups[-1], at_ns=at_ns)))
             return series.backups[-1], before
         limit_ns = attempt_limit_ns(attempt.policy)
         try:
@@ -239,7 +271,7 @@ class Attempts:
         if (larger := shrunk_from(made, series.backups)) is not None:
             sizes = f"from {data_size(larger.size_bytes)} to {data_size(made.size_bytes)}"
             shrinking = BackupFinding(time.time_ns(), sizes, larger.id)
-        await self._store.update(partial(note, made=made, shrinking=shrinking))
+        await self._update(attempt.series, partial(note, made=made, shrinking=shrinking))
         return made, contents
 
     def _described(self, attempt: BackupAttempt, saved: pb.SavedBackup, at_ns: int) -> Backup:
@@ -268,7 +300,7 @@ class Attempts:
         self, attempt: BackupAttempt, series: SeriesEntry, own: ClusterData | None, at_ns: int
     ) -> pb.SavedBackup:
         """Write a snapshot, or have the node do it."""
-        repository = await self._access.catalog().repository(series)
+        repository = await self._catalog(attempt.series).repository(series)
         restic, request = Restic(repository), pb.SaveBackup(at_ns=at_ns)
         request.repository.CopyFrom(to_message(repository, pb.Repository))
         write = partial(own.save, restic, at_ns) if own else partial(self._write_on_node, attempt, request)
@@ -319,23 +351,28 @@ class Attempts:
             old = expired(contents.series.backups, policy.keep, zone_of(policy.schedule.zone), made.id)
             is_lacking = made.lacks_database or lacks_its_dump(self._store, attempt.item)
             if not (self._access.is_read(name) or is_lacking):
-                await self._access.catalog().forget(contents, old, prune=bool(attempt.series.error))
+                await self._catalog(attempt.series).forget(contents, old, prune=bool(attempt.series.error))
         except Exception as error:  # noqa: BLE001  the new backup is good all the same
             log.warning("%s: %s", name, text := f"old backups could not be removed: {_text(name, error)}")
             # The storage may forbid deleting. That is no error as long as no backup has expired.
             return "" if old == [] else text
         return ""
 
-    async def _remove_leftovers(self, series: SeriesEntry) -> None:
+    async def _remove_leftovers(self, known: BackupSeries) -> None:
         """Delete what a failed attempt has sent. Otherwise a dump command that keeps failing would fill the storage."""
         try:
-            catalog = self._access.catalog()
-            if (present := await catalog.entry(series.name)) and not self._access.is_read(series.name):
+            catalog = self._catalog(known)
+            if (present := await catalog.entry(known.id)) and not self._access.is_read(known.id):
                 await catalog.forget(await catalog.contents(present), (), prune=True)
         except Exception as error:  # noqa: BLE001  the next attempt deletes the data
             log.warning(
-                "%s: cannot remove the data of a failed attempt: %s", series.name, _text(series.name, error)
+                "%s: cannot remove the data of a failed attempt: %s", known.id, _text(known.id, error)
             )
+
+
+def _check_address(known: BackupSeries, address: str) -> None:
+    if address != known.address:
+        raise Unavailable(f"the destination is no longer {known.address}")
 
 
 def _marks_in(saved: pb.SavedBackup) -> list[VolumeMark]:
