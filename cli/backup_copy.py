@@ -18,7 +18,7 @@ from covey.backups.io.backup_files import TOP
 from covey.backups.saved_paths import DUMP_PATH, backup_path
 from covey.client.backups import BackupClient
 from covey.client.cluster import ClusterClient
-from covey.errors import FailedPrecondition
+from covey.errors import FailedPrecondition, NotFound
 from covey.model.objects import Task
 from covey.v1.archives_pb2 import WriteArchive
 
@@ -76,7 +76,20 @@ class BackupCopy:
     async def _print(self, top: ArchiveEntry, rest: ArchiveParts) -> int:
         if top.kind is ArchivedKind.FOLDER:
             return await write_to_stdout(archive_of(_named(top, rest, posixpath.basename(self._source.path))))
-        return await write_to_stdout(content_of(top, alone(rest, self._source.path)))
+        return await write_to_stdout(content_of(top, alone(rest, self._source.path, self._has_data)))
+
+    async def _has_data(self, path: str) -> bool:
+        """Tell whether the backup has a file that is not empty at a path beside the copied one."""
+        if self._path == DUMP_PATH:
+            return False
+        wanted = os.fsencode(path)
+        try:
+            async with aclosing(BackupClient(self._cluster.channel).list_files(self._name, wanted)) as pages:
+                return any(
+                    [e.path == wanted and e.size_bytes > 0 async for page in pages for e in page.files]
+                )
+        except NotFound:
+            return False
 
     def _check_new(self, place: CopyPlace, *, exists: bool) -> None:
         if exists and not self._force:

@@ -8,7 +8,7 @@ from contextlib import aclosing
 
 import click
 
-from cli.app import as_usage_error, print_notes, run
+from cli.app import as_usage_error, print_notes, print_warnings, run
 from cli.backup_copy import BackupCopy
 from cli.copy_places import CopyPlace, parse_place
 from cli.options import example
@@ -43,6 +43,7 @@ def list_files(host: Host, name: str, path: str) -> None:
         ):
             async for page in pages:
                 print_notes(filter(None, [page.progress.note]))
+                print_warnings(filter(None, [page.progress.warning]))
                 click.echo("".join(map(_line, page.files)), nl=False)
 
     run(work)
@@ -76,7 +77,7 @@ def copy_files(host: Host, name: str, path: str, target: str, force: bool) -> No
     PATH is as `covey backup files` shows it. DEST is a path on this machine, TASK:PATH in a running task, or - for
     standard output, where a folder is a tar archive. The copy goes into DEST if that is a folder, and else gets this
     name. In a task, files get their owners back; on this machine, they belong to you. An SQLite file comes with its
-    log. Not even --force replaces a database.
+    log, and then cannot go to standard output. Not even --force replaces a database.
     """
     place = as_usage_error(lambda: parse_place(target))
     if place.is_stream and sys.stdout.isatty():

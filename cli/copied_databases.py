@@ -52,9 +52,23 @@ async def _check_free(path: str, exists: Callable[[str], Awaitable[bool]]) -> No
             )
 
 
-async def alone(data: ArchiveParts, path: str) -> ArchiveParts:
-    """Pass on the data of one file, but fail if the log of an SQLite file follows."""
+async def alone(data: ArchiveParts, path: str, has_data: Callable[[str], Awaitable[bool]]) -> ArchiveParts:
+    """Pass on the data of one file, but fail before the first byte of an SQLite file that has a log.
+
+    `has_data` looks a path up in the backup. A newer backup may have come meanwhile, so a log that follows fails too.
+    """
+    head = b""  # held until it shows what the file is
     async with aclosing(data):
+        async for part in data:
+            assert isinstance(part, bytes), "a file that a log follows is longer than its header"
+            if len(head := head + part) >= len(SQLITE_HEADER):
+                break
+        if head.startswith(SQLITE_HEADER) and any([await has_data(path + each) for each in SQLITE_LOGS]):
+            raise FailedPrecondition(
+                f"a part of the database {path} is in its log, so nothing was copied; name a file as DEST"
+            )
+        if head:
+            yield head
         async for part in data:
             if isinstance(part, ArchiveEntry):
                 raise FailedPrecondition(

@@ -13,7 +13,7 @@ from covey.backups.io.backup_files import BackupFiles, not_saved
 from covey.backups.io.restic import Restic
 from covey.backups.saved_paths import DUMP_PATH, backup_path, choose_for_path, shown_top
 from covey.backups.selection import ChosenBackup, dump_or_files
-from covey.model.backups import SeriesEntry, time_text
+from covey.model.backups import Backup, SeriesEntry, time_text
 from covey.v1 import backups_pb2 as pb
 from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import BackupsService
@@ -24,6 +24,7 @@ from manager.store.store import Store
 from .destination_access import DestinationAccess
 
 _OLDER_DUMP = "the database has been saved as files since this dump"
+_NO_DATABASE = "a database could not be saved, and is not in this backup"
 _FILE_BYTES = 32  # what a file takes in a message, besides its path
 _INT64_MAX = 2**63 - 1
 _MODES = {
@@ -56,7 +57,8 @@ class BackupFileServer:
         chosen = choose_for_path(await self._series(request.name), request.name, path, above=True)
         async with self._access.reading(each.series.name for each in chosen):
             for each in chosen:
-                yield pb.ListBackupFilesResponse(progress=_announcement(each))
+                for step in (_announcement(each), *_gaps(each.backup)):
+                    yield pb.ListBackupFilesResponse(progress=step)
                 page, size = list[pb.BackupFile](), 0
                 async with aclosing((await self._files(each)).listed(path)) as entries:
                     async for entry in entries:
@@ -105,12 +107,19 @@ def _omissions(
     for each in below:
         yield pb.BackupProgress(warning=f"{shown(shown_top(each))} is another volume; copy it separately")
     if path == shown_top(chosen):
-        for warning in chosen.backup.warnings:
-            yield pb.BackupProgress(warning=f"when this backup was made: {warning}")
-        if chosen.backup.lacks_database:
-            yield pb.BackupProgress(warning="a database could not be saved, and is not in this backup")
-        elif chosen.backup.partial:
-            yield pb.BackupProgress(warning="the database's files are not in this backup, but in its dump")
+        yield from _gaps(chosen.backup)
+    elif chosen.backup.lacks_database:  # it may have been in this folder
+        yield pb.BackupProgress(warning=_NO_DATABASE)
+
+
+def _gaps(backup: Backup) -> Iterator[pb.BackupProgress]:
+    """Say what a backup lacks."""
+    for warning in backup.warnings:
+        yield pb.BackupProgress(warning=f"when this backup was made: {warning}")
+    if backup.lacks_database:
+        yield pb.BackupProgress(warning=_NO_DATABASE)
+    elif backup.partial:
+        yield pb.BackupProgress(warning="the database's files are not in this backup, but in its dump")
 
 
 def _listed(entry: ArchiveEntry) -> pb.BackupFile:

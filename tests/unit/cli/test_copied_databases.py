@@ -45,11 +45,35 @@ async def test_an_sqlite_file_meets_no_file_of_another(existing: str) -> None:
         await copied(existing)
 
 
+def printed(logs: list[str], *pieces: bytes | ArchiveEntry) -> ArchiveParts:
+    async def data() -> ArchiveParts:
+        for each in pieces:
+            yield each
+
+    async def has_data(path: str) -> bool:
+        return path in logs
+
+    return alone(data(), "/app.db", has_data)
+
+
 @pytest.mark.anyio
-async def test_an_sqlite_file_with_a_log_cannot_be_printed() -> None:
-    await anext(both := parts(top=SQLITE_HEADER, top_wal=b"log"))
-    with pytest.raises(FailedPrecondition, match="name a file as DEST"):
-        _ = [each async for each in alone(both, "/data/app.db")]
+@pytest.mark.parametrize("log", ["/app.db-wal", "/app.db-journal"])
+async def test_no_byte_of_an_sqlite_file_with_a_log_is_printed(log: str) -> None:
+    with pytest.raises(FailedPrecondition, match="nothing was copied; name a file as DEST"):
+        await anext(printed([log], SQLITE_HEADER[:3], SQLITE_HEADER[3:], b"rows"))
+
+
+@pytest.mark.anyio
+async def test_other_files_are_printed_whole() -> None:
+    assert [each async for each in printed([], SQLITE_HEADER, b"rows")] == [SQLITE_HEADER, b"rows"]
+    assert [each async for each in printed(["/app.db-wal"], b"te", b"xt")] == [b"text"]
+    assert [each async for each in printed([])] == []
+
+
+@pytest.mark.anyio
+async def test_a_log_that_was_not_listed_still_fails_the_output() -> None:
+    with pytest.raises(FailedPrecondition, match="this output is incomplete"):
+        _ = [each async for each in printed([], SQLITE_HEADER, ArchiveEntry(b"top-wal", ArchivedKind.FILE))]
 
 
 def test_no_file_of_a_server_is_replaced() -> None:
