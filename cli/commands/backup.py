@@ -310,6 +310,8 @@ def restore(
 ) -> None:
     """Restore the volumes of one task, and load its dump. Without :BACKUP, the newest backup is taken.
 
+    SERVICE:BACKUP brings all that was saved together with that backup. A volume's SERIES brings only that volume.
+
     A task that waits for its node goes to the restored volumes. A database server accepts no connections until
     all of its dump is loaded. If a name matches several series, they are listed, and nothing is done.
     Files that are replaced are set aside: `covey volume revert` brings them back. Once the service serves, those that

@@ -7,7 +7,7 @@
 * `dumped_files`: which files of volumes a dump covers, so that they are not saved as files.
 * `tags`: how the facts about a backup are stored as tags of its snapshot.
 * `retention`: which backups of a series stay.
-* `selection`: which series and backups the names on a command line mean.
+* `selection`: which series and backups the names on a command line mean. `rounds`: which were made together.
 * `io.restic`: runs restic on one repository. Nodes only save and read.
 * `io.restic_settings`: its environment and options. `io.confinement`: the root in which it sees a volume.
 * `saved_paths`: which backup has a path. `io.backup_files` lists and reads it there, with `io.archive_parts`.

@@ -12,6 +12,8 @@ from covey.model.backups import Backup, SeriesEntry, slot_name, time_text
 from covey.model.names import listed
 from covey.model.quantity import counted, data_size
 
+from .rounds import rest_of_round
+
 _CHOICES_SHOWN = 12
 
 
@@ -56,7 +58,10 @@ def choose_backups(all_series: Sequence[SeriesEntry], names: Sequence[str]) -> l
 
     A name without `:BACKUP` means the newest backup. A dump brings along the volumes that were saved beside it. If the
     names fit several slots, or several series of one volume, this does not guess: it raises `FailedPrecondition`.
+
+    `SERVICE:BACKUP` also means the rest of that backup's round, but for the volumes that other names mean.
     """
+    names = _with_rounds(all_series, names)
     chosen = [each for name in dict.fromkeys(names) for each in chosen_by(all_series, name)]
     if not chosen:
         raise InvalidArgument("name the service or the series to restore")
@@ -86,6 +91,18 @@ def choose_backups(all_series: Sequence[SeriesEntry], names: Sequence[str]) -> l
             f"before it had one (`covey backup ls {first.series.source.service}` lists them)"
         )
     return chosen
+
+
+def _with_rounds(all_series: Sequence[SeriesEntry], names: Sequence[str]) -> list[str]:
+    """Add the rest of the round for each name that gives a volume's backup by its service or slot, not by its series."""
+    named = [(name, each) for name in names for each in chosen_by(all_series, name)]
+    more = dict[str, str]()
+    for name, (series, backup) in named:
+        if ":" in name and name.partition(":")[0] != series.name and series.source.volume:
+            for other, made in rest_of_round(all_series, series, backup):
+                if all(each.series.source.volume != other.source.volume for _, each in named):
+                    more.setdefault(other.source.volume, f"{other.name}:{made.id}")
+    return [*names, *more.values()]
 
 
 def chosen_by(all_series: Sequence[SeriesEntry], name: str) -> list[ChosenBackup]:

@@ -1,12 +1,13 @@
 """Says what a restore cannot close, hold back or undo."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from covey.backups.dumped_files import covers_mount, saved_mounts
+from covey.backups.rounds import rest_of_round
 from covey.backups.saved_paths import maybe_covered
 from covey.backups.selection import ChosenBackup
 from covey.derived.bindings import slots_of
-from covey.model.backups import Backup, SeriesEntry, time_text
+from covey.model.backups import Backup, SeriesEntry, source_text, time_text
 from covey.model.names import listed
 from covey.model.networks import predefined
 from covey.model.objects import BackupSeries, Volume
@@ -76,6 +77,32 @@ def emptied_volume_risks(all_series: Sequence[SeriesEntry], chosen: Sequence[Cho
         f"dump covers; to get the files of the others back, name {dump.series.name} together with their series: "
         f"{listed([each.series.name for each in saved])}"
     ]
+
+
+def left_out_warnings(
+    others: Sequence[SeriesEntry], live: Collection[str], chosen: Sequence[ChosenBackup], options: str
+) -> Iterator[str]:
+    """Name the data that a restore without a dump leaves at another time. `others` are the slot's other series.
+
+    `live` names the series that still get backups, and `options` says where the restore goes.
+    """
+    taken = {each.series.source.volume for each in chosen}
+    rest = [e for e in rest_of_round(others, *chosen[0]) if e[0].source.volume not in taken]
+    if rest:
+        names = " ".join(f"{series.name}:{backup.id}" for series, backup in (*chosen, *rest))
+        yield (
+            f"this does not restore {listed([source_text(each.source) for each, _ in rest])}, so the data may be of "
+            f"different times; to restore all that was saved together: covey backup restore --force {options}{names}"
+        )
+    taken.update(each.source.volume for each, _ in rest)
+    if "" in taken:  # the dump stands for the remaining volumes
+        return
+    for each in others:
+        if each.name in live and each.source.volume and each.source.volume not in taken:
+            yield (
+                f"this does not restore {source_text(each.source)}, which has no whole backup of that time; to add "
+                f"another, choose it from `covey backup ls {each.name}`"
+            )
 
 
 def passed_over_warnings(chosen: Sequence[ChosenBackup]) -> list[str]:

@@ -15,7 +15,7 @@ from covey.backups.io.catalog import Catalog
 from covey.backups.selection import ChosenBackup, choose_backups, choose_removals
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument
 from covey.io.waiting import Poll
-from covey.model.backups import IMAGES, SeriesEntry, series_name
+from covey.model.backups import IMAGES, SeriesEntry, series_name, slot_name
 from covey.model.objects import BackupSeries, StoredFile
 from covey.model.quantity import counted
 from covey.model.states import FileKind
@@ -45,7 +45,12 @@ from manager.backups.known_series import (
 from manager.backups.other_service import for_another_service, password_warnings
 from manager.backups.planner import record_removal, request_backups, request_cluster_backups
 from manager.backups.restore_plan import NodeHasData, plan_restore
-from manager.backups.restore_warnings import emptied_volume_risks, passed_over_warnings, torn_database_risks
+from manager.backups.restore_warnings import (
+    emptied_volume_risks,
+    left_out_warnings,
+    passed_over_warnings,
+    torn_database_risks,
+)
 from manager.control.files.changes import check_unused, update_file
 from manager.control.lost_nodes import LostNode, find_lost_node, find_lost_service
 from manager.control.node_recovery import lost_switches, plan_recovery, wanted_series
@@ -232,14 +237,21 @@ class SeriesServer:
     async def _restore(
         self, request: pb.RestoreBackupsRequest, caller: Caller
     ) -> AsyncIterator[pb.BackupProgress]:
-        async with aclosing(self.restore(request, caller.accepts_risk, caller.risk_code)) as steps:
+        async with aclosing(
+            self.restore(request, caller.accepts_risk, caller.risk_code, by_hand=True)
+        ) as steps:
             async for step in steps:
                 yield step
 
     async def restore(
-        self, request: pb.RestoreBackupsRequest, accepts_risk: bool, risk_code: str = ""
+        self,
+        request: pb.RestoreBackupsRequest,
+        accepts_risk: bool,
+        risk_code: str = "",
+        *,
+        by_hand: bool = False,
     ) -> AsyncGenerator[pb.BackupProgress, None]:
-        """Carry out a restore, for a command or for a switch. For the leader."""
+        """Carry out a restore, for a command (`by_hand`) or for a switch. For the leader."""
         catalog, names = self._access.catalog(), list(request.names)
         with naming_other_copies(self._store, names):
             found = with_losses(live_series(self._store), await catalog.listed(names, beside=True), names)
@@ -263,7 +275,9 @@ class SeriesServer:
             plan = plan_restore(self._store, chosen, request.node, request.command, force=force, into=into)
         except NodeHasData as refusal:
             raise await checked_refusal(self._call_node, refusal) from None
-        for warning in password_warnings(self._store, plan):
+        # A switch gets the other volumes from their standbys.
+        left_out = await self._left_out(found, chosen, request) if by_hand and not plan.dump else []
+        for warning in (*left_out, *password_warnings(self._store, plan)):
             yield pb.BackupProgress(warning=warning)
         # A restore into another service does not change the original's data, so its backups can go on.
         async with (self._access.reading if into else self._access.holding)(
@@ -277,6 +291,19 @@ class SeriesServer:
             async with self._access.restoring(plan.id), lease, aclosing(steps):
                 async for step in steps:
                     yield step
+
+    async def _left_out(
+        self, found: list[SeriesEntry], chosen: list[ChosenBackup], request: pb.RestoreBackupsRequest
+    ) -> list[str]:
+        """Warn of the slot's data that is not `chosen`. This reads those of its series that were not `found` yet."""
+        catalog, slot = self._access.catalog(), slot_name(chosen[0].series.source)
+        unread = {e.name for e in await catalog.series() if slot_name(e.source) == slot}
+        unread -= {each.name for each in found}
+        others = [e for e in found if slot_name(e.source) == slot]
+        others += await catalog.listed(unread) if unread else []
+        places = {"--node": request.node, "--into": request.into}
+        options = "".join(f"{option} {value} " for option, value in places.items() if value)
+        return list(left_out_warnings(others, {e.id for e in live_series(self._store)}, chosen, options))
 
     async def _plan_recovery(
         self, request: pb.PlanRecoveryRequest, caller: Caller
