@@ -359,6 +359,7 @@ proxy_headers_bytes = 31_744  # of all headers of a request to a route, or of an
 proxy_headers_max = 1_000  # how many headers these may be; by HTTP/2, each cookie counts as one
 proxy_streams_max = 1_000  # open requests on one HTTP/2 connection to the proxy; further ones wait
 proxy_unreachable_s = 15  # until the proxy gives up a quiet request at a node that it does not reach
+proxy_refused_body_bytes = 16_384  # the proxy reads a body up to this size before it answers 429 or 503
 proxy_rate_clients_max = 50_000  # that a node counts for each unit of rate limits; it forgets the idlest
 proxy_log_bytes = 524_288  # of the last requests, and of the last errors, that each proxy keeps in memory
 proxy_log_lines_per_s = 2_000  # that `covey route logs` gets from one node; more are only counted

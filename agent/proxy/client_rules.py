@@ -125,6 +125,12 @@ def _is_listed(name: str) -> str:
     return f"var(txn.{name}),concat(/,txn.length,/),concat(,txn.digits),map_beg({ALLOWED}) -m found"
 
 
+def _read_body(condition: str) -> str:
+    """A rule that waits for a small body. A client that is still sending would get a reset instead of the answer."""
+    is_small = f"{{ req.hdr_val(content-length) 1:{limits.proxy_refused_body_bytes} }}"
+    return f"http-request wait-for-body time 5s if {condition} {is_small}"
+
+
 def read_rules(routes: str) -> str:
     """Return the rules that find a route's values in the map `routes`. They follow the lookup of the route."""
     return f"""\
@@ -157,6 +163,7 @@ MAINTENANCE_RULES = f"""\
     acl gets_page var(txn.refusal) -m found
     # It is no error, although its status would make it one.
     http-request set-log-level info if gets_page
+    {_read_body("gets_page")}
     http-request set-var(txn.html) var(txn.page),map_str({PAGES}),b64dec if gets_page
     http-request lua.maintenance if gets_page
 """
@@ -182,6 +189,7 @@ RATE_RULES = "".join(
         f"""\
     acl is_too_fast var(txn.wait_s) -m found
     http-request set-log-level err if is_too_fast
+    {_read_body("is_too_fast")}
     http-request return status 429 {_TEXT} hdr retry-after %[var(txn.wait_s)] string "too many requests\\n" if is_too_fast
     # Only what is admitted counts, so a client that is too fast still gets its share.
     http-request sc-inc-gpc0(0) if has_rate

@@ -1,5 +1,6 @@
 """Deny lists, rate limits, maintenance and their counters in a real HAProxy."""
 
+import subprocess
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -240,3 +241,17 @@ def test_a_request_without_an_answer_counts_with_the_time_that_it_has_waited(bed
     assert (bed.client.get(SITE).status, traffic(bed).answers) == (503, after.answers), (
         "it waited for no task"
     )
+
+
+@pytest.mark.parametrize(
+    ("rules", "status"), [({"maintenance": Maintenance(1)}, "503"), ({"route_rate_limit": ("1/h",)}, "429")]
+)
+def test_a_form_that_is_still_on_its_way_gets_its_refusal(bed: ProxyBed, rules: dict, status: str) -> None:
+    bed.start_tasks(1, 2)
+    bed.apply(table(**rules))
+    send_logins(bed)
+    bed.client.get("https://shop.test")
+    form = ("--data-binary", "x" * limits.proxy_refused_body_bytes, "-o", "/dev/null", "-w", "%{http_code}")
+    command = bed.client.curl("https://shop.test/", "--http2", *form)
+    answers = [subprocess.run(command, capture_output=True, text=True, check=False) for _ in range(10)]
+    assert {(each.returncode, each.stdout) for each in answers} == {(0, status)}
