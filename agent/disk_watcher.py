@@ -46,7 +46,10 @@ REST_BYTES = 2_000_000  # it is not at rest once so much was written since the l
 IMAGE_MISFIT_S = 600.0  # how long a node is ranked last after an image did not fit, unless space is freed
 SURVEY_PAUSE_S = 5.0  # at least, between two measurements of what takes the space
 SURVEY_PAUSE_FACTOR = 20  # and so many times as long as the last one took
-SURVEY_AGE_MAX_S = 600.0  # images and volumes also fall out of use while the free space stays the same
+SURVEY_PAUSE_S_MAX = 600.0
+SURVEY_AGE_MAX_S = (
+    15.0  # volumes go to the trash, and images fall out of use, while the free space stays the same
+)
 
 log = logging.getLogger(__name__)
 
@@ -157,7 +160,7 @@ class DiskWatcher:
             await asyncio.sleep(aligned_s(DISK_CHECK_S))
 
     async def survey(self, find_users: Callable[[], Awaitable[Sequence[DiskUser]]]) -> None:
-        """Measure what takes the space of the disks that lack it, whenever that has changed, until cancelled."""
+        """Measure what takes the space of the disks that lack it, again and again, until cancelled."""
         measured_s = 0.0
         while True:
             await asyncio.sleep(aligned_s(DISK_CHECK_S))
@@ -169,7 +172,7 @@ class DiskWatcher:
                     log.warning("cannot measure what takes the space of the disk: %s", error)
                 measured_s = time.monotonic()
                 pause_s = (measured_s - begun_s) * SURVEY_PAUSE_FACTOR
-                await asyncio.sleep(min(max(SURVEY_PAUSE_S, pause_s), SURVEY_AGE_MAX_S))
+                await asyncio.sleep(min(max(SURVEY_PAUSE_S, pause_s), SURVEY_PAUSE_S_MAX))
 
     def _needs_survey(self) -> bool:
         surveys = ((self._surveys.get(device), fill) for device, fill in self._short.items())

@@ -47,14 +47,14 @@ def said(dev: DevCluster, *words: str) -> "subprocess.CompletedProcess[str]":
 def test_a_disk_at_90_percent_is_a_problem_that_names_its_largest_volume(dev: DevCluster) -> None:
     with mounted(dev.paths.state("w2") / "volumes", "64m") as volumes:
         dev.covey("volume", "create", "--node", "w2", "uploads")
-        fill_to(file := volumes / "uploads/data/much", 92)
+        fill_to(volumes / "uploads/data/much", 92)
         dev.until("the problem", lambda: "Largest: unused volume uploads 6" in problem(dev))
         assert problem(dev).startswith("Node w2: disk-nearly-full: ")
         assert "`covey" not in problem(dev)
-        file.unlink()
-        dev.until_none("the problem", lambda: problem(dev))
         dev.covey("volume", "rm", "--force", "uploads")
+        dev.until("the advice for the trash", lambda: "`covey trash rm " in problem(dev))
         dev.covey("trash", "rm", "--all", "--force")
+        dev.until_none("the problem", lambda: problem(dev))
 
 
 def test_a_prune_keeps_named_images_and_prints_the_command_that_removes_them(dev: DevCluster) -> None:
