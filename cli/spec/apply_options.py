@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from covey.errors import InvalidArgument, NotFound
 from covey.model.backup_schedules import NONE
 from covey.model.cluster_images import is_pinned_name
+from covey.model.routing.client_rules import covering_entries
 from covey.model.specs import DnsConfig, HealthCheck, LogConfig, NodeSpec, PortConfig, ServiceSpec
 from covey.model.states import PublishMode, ServiceModeKind
 from covey.model.templates.secret_variables import follow_secret_label
@@ -208,7 +209,12 @@ def missing_removals(spec: ServiceSpec, given: GivenOptions) -> Iterator[str]:
         present = {key for entry in entries for key in listed.removed_by(entry)}
         for name in given.get(option + REMOVE, ()):
             if (key := listed.key_of_removal(name)) not in present:
-                yield _not_there(option, str(key), map(str, map(listed.key, entries)))
+                covering = covering_entries(key, entries) if option == "route_deny" else ()
+                yield (
+                    f"--route-deny-rm {key}: it is still denied by {', '.join(covering)}; remove that instead"
+                    if covering
+                    else _not_there(option, str(key), map(str, map(listed.key, entries)))
+                )
     removals = _by_ends(given.get("publish_rm", ()))
     used = {gone for port in spec.endpoint.ports for gone in _removals_of(port, removals)}
     for gone in given.get("publish_rm", ()):

@@ -4,6 +4,8 @@ Each is a list of *entries*, `[PATH=]VALUE`. One with a path is for the requests
 service. A request is refused by the deny entries of all paths above it, and counts for the rate limit of the longest.
 """
 
+from collections.abc import Iterable
+from ipaddress import ip_network
 from typing import NamedTuple
 
 from covey.model.specs import EndpointSpec
@@ -50,3 +52,15 @@ def rule_paths(endpoint: EndpointSpec) -> list[str]:
 def is_within(path: str, prefix: str) -> bool:
     """Tell whether a path is at or below another. Rules ignore case, as some servers do."""
     return f"{path}/".lower().startswith(f"{prefix}/".lower())
+
+
+def covering_entries(entry: str, denied: Iterable[str]) -> list[str]:
+    """List the entries of a deny list that refuse any of the requests that `entry` names."""
+    path, subnet = split_entry(entry)
+    return [
+        each
+        for each in denied
+        for other_path, other in [split_entry(each)]
+        if (is_within(path, other_path) or is_within(other_path, path))
+        and ip_network(other).overlaps(ip_network(subnet))
+    ]

@@ -11,6 +11,7 @@ from cli.commands.service.create_update import update
 from cli.compose import convert
 from cli.compose.write import write_stack
 from cli.options import given_options
+from cli.service_options import flattened
 from cli.spec.apply_options import missing_removals, update_spec
 from covey.docker_json.parse.services import new_service, updated_service
 from covey.docker_json.services import DockerEndpointSpec, DockerPort, service_spec
@@ -93,6 +94,15 @@ def test_managers_accept_nothing_that_means_something_to_a_proxy(host: str, path
     assert set(host) <= set("a0.-")
     assert set(path) <= set("aZ./")
     assert route(host + path) == HttpRoute(host, path)
+
+
+def test_an_address_that_stays_denied_after_its_removal_is_told_why() -> None:
+    denied = flattened(options("--route-deny", "2001:db8::1,192.0.2.0/24,/admin=198.51.100.0/24"))
+    spec = update_spec(WEB, denied)
+    gone = options("--route-deny-rm", "192.0.2.7", "--route-deny-rm", "/shop=198.51.100.7")
+    covered, unknown = missing_removals(spec, gone)
+    assert covered == "--route-deny-rm 192.0.2.7/32: it is still denied by 192.0.2.0/24; remove that instead"
+    assert "not found" in unknown
 
 
 def test_flags_add_replace_and_remove_by_host_and_path() -> None:
