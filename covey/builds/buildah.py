@@ -256,7 +256,7 @@ class Buildah:
         ]
         # `image` has pulled what it should. By default, buildah would take newer images behind its back.
         if not build.pull or build.own_images:
-            options.append("--pull=missing")
+            options += self._pull_option("missing")
         if build.secrets_of:
             triggers = (each for image in self._images.values() for each in image.triggers)
             options += [f"--secret={each}" for each in build.secrets_of("\n".join((steps.text(), *triggers)))]
@@ -307,12 +307,17 @@ class Buildah:
             f"Note: buildah fetches {build.context} itself, so its cache is not used, and mounts also show the "
             "files that .dockerignore names; to avoid both, build from a folder"
         )
-        options = [*([f"--file={path}"] if path else []), f"--pull={'always' if build.pull else 'missing'}"]
+        options = [f"--file={path}"] if path else []
+        options += self._pull_option("always" if build.pull else "missing")
         remedy = f"fix the build error above; if the builder does not support the syntax, {OTHER_BUILDER}"
         argv = [*self._build_command(), *build.arguments(), *options, build.context]
         if code := run_builder(argv, self._environment, quiet=self._quiet):
             raise build_failed(self._what, "buildah", code, remedy)
         return (self._folder / "id").read_text().strip()
+
+    def _pull_option(self, policy: str) -> list[str]:
+        """Return the option for a policy, unless the build has its own: buildah refuses two."""
+        return [] if self._build.flags.get("pull_never") else [f"--pull={policy}"]
 
     def _build_command(self) -> list[str]:
         # As Docker: a cache of layers, and the format that has HEALTHCHECK and SHELL.
