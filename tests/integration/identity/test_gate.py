@@ -157,6 +157,8 @@ def test_lines_show_only_fields_that_name_something(caplog) -> None:
         "service",
         "node",
         "secret",
+        "route_deny",
+        "route_rate_limit",
     }
     ids = {
         each for each in shown if each.endswith(("service_id", "task_id", "node_id", "network_id", "file_id"))

@@ -17,7 +17,7 @@ from agent.volumes.node_volumes import VolumeRecord
 from covey.errors import CoveyError
 from covey.trash.entries import TrashKind, TrashNote
 from covey.trash.folders import FILES, TrashFolders
-from tests.support.data.node_volumes import agent_volumes, archive, backed_up, held, pieces, restore
+from tests.support.data.node_volumes import agent_volumes, archive, held, pieces, restore
 
 pytestmark = pytest.mark.root
 
@@ -155,7 +155,7 @@ def test_no_call_touches_the_disk_on_the_loop(tmp_path: Path, monkeypatch: pytes
             await restore(volumes, "b")
             await volumes.revert("data", (await volumes.set_aside(["data"], sizes=True))[0].id, 0)
             await volumes.restore_trashed("data", (await volumes.remove("data", 0)).entry.number, 0)
-            await backed_up(volumes, "data")
+            assert [each async for each in volumes.digest("data")]
             volumes._unresumed = None  # as in a new agent
             await volumes.report()
             await volumes._trash.collect()

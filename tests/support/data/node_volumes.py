@@ -31,7 +31,7 @@ async def pieces(archive: bytes) -> AsyncIterator[bytes]:
         yield archive[start : start + 10_000]
 
 
-async def backed_up(volumes: StoredVolumes, name: str) -> bytes:
+async def backed_up(volumes: NodeVolumes, name: str) -> bytes:
     return b"".join([piece async for piece in volumes.back_up(name)])
 
 
