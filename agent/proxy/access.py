@@ -98,7 +98,13 @@ def login_entries(names: Set[str], sent: Mapping[str, str], loaded: Mapping[str,
     return entries
 
 
-_TEXT = "content-type text/plain hdr x-content-type-options nosniff hdr cache-control no-store"
+def is_listed(variable: str) -> str:
+    """Return the condition that the client is in the list of `ALLOWED` that a variable names."""
+    return f"var(txn.{variable}),concat(/,txn.length,/),concat(,txn.digits),map_beg({ALLOWED}) -m found"
+
+
+PLAIN = "content-type text/plain hdr x-content-type-options nosniff hdr cache-control no-store"
+"""The headers of a refusal in plain text, which no cache keeps."""
 _LOOPBACK = "127.0.0.0/8 ::1"
 
 READ_ACCESS = """\
@@ -113,12 +119,12 @@ READ_ACCESS = """\
 """These follow `read_rules`, whose lists are in `ALLOWED` too."""
 
 ALLOW_RULES = f"""\
-    acl is_allowed var(txn.allow_list),concat(/,txn.length,/),concat(,txn.digits),map_beg({ALLOWED}) -m found
+    acl is_allowed {is_listed("allow_list")}
     acl from_node src {_LOOPBACK}
     acl for_node var(txn.client) -m ip {_LOOPBACK}
     http-request set-var(txn.is_local) bool(1) if has_allow_list from_node for_node
     http-request set-log-level err if has_allow_list !is_allowed !{{ var(txn.is_local) -m found }}
-    http-request return status 403 {_TEXT} string "your address may not connect\\n" \
+    http-request return status 403 {PLAIN} string "your address may not connect\\n" \
 if has_allow_list !is_allowed !{{ var(txn.is_local) -m found }}
 """
 """These follow the lookup of the route, and so the answers to ACME's challenges."""
@@ -129,12 +135,12 @@ LOGIN_RULES = f"""\
     http-request set-var(txn.login,ifnotempty) var(txn.access),field(3,|) if has_access
     acl has_login var(txn.login) -m found
     acl knows_login var(txn.login),concat(/),map_str({LOGINS}) -m found
-    http-request return status 503 {_TEXT} string "this node has not got the login yet\\n" if has_login !knows_login
+    http-request return status 503 {PLAIN} string "this node has not got the login yet\\n" if has_login !knows_login
     acl is_basic req.fhdr(authorization) -m reg -i '^basic +[^ ]+$'
     http-request set-var(txn.credentials) req.fhdr(authorization),word(2,' ') if has_login is_basic
     acl is_user var(txn.login),concat(:,txn.credentials),sha2(256),hex,map_str({LOGINS}) -m found
     http-request set-log-level err if has_login !is_user
-    http-request return status 401 {_TEXT} hdr www-authenticate {_ASK} string "a password is needed\\n" \
+    http-request return status 401 {PLAIN} hdr www-authenticate {_ASK} string "a password is needed\\n" \
 if has_login !is_user
     # The password is not the task's, which might log it, or take it for a login of its own.
     http-request del-header authorization if has_login

@@ -22,7 +22,7 @@ from covey.model.routing.client_rules import (
 )
 from covey.validation.client_rules import deny_entry, rate_entry
 
-from .access import ALLOWED, list_name, short_digest
+from .access import PLAIN, is_listed, list_name, short_digest
 from .pages import maintenance_page
 
 DENIED, IN_MAINTENANCE = "denied", "maintenance"
@@ -118,12 +118,6 @@ RATE_TABLES = "".join(
 )
 """A full table drops the client that has been idle longest."""
 
-_TEXT = "content-type text/plain hdr x-content-type-options nosniff hdr cache-control no-store"
-
-
-def _is_listed(name: str) -> str:
-    return f"var(txn.{name}),concat(/,txn.length,/),concat(,txn.digits),map_beg({ALLOWED}) -m found"
-
 
 def _read_body(condition: str) -> str:
     """A rule that waits for a small body. A client that is still sending would get a reset instead of the answer."""
@@ -148,10 +142,10 @@ def deny_rules(routes: str) -> str:
     http-request set-var(txn.path_rules) var(txn.owner),concat(,txn.rule_path,/),map_beg({routes}) if has_rules
     http-request set-var(txn.deny_list,ifnotempty) var(txn.path_rules),field(1,|) if has_rules
     acl has_deny_list var(txn.deny_list) -m found
-    http-request set-var(txn.refusal) str({DENIED}) if has_deny_list {{ {_is_listed("deny_list")} }}
+    http-request set-var(txn.refusal) str({DENIED}) if has_deny_list {{ {is_listed("deny_list")} }}
     acl is_denied var(txn.refusal) -m found
     http-request set-log-level err if is_denied
-    http-request return status 403 {_TEXT} string "your address may not connect\\n" if is_denied
+    http-request return status 403 {PLAIN} string "your address may not connect\\n" if is_denied
 """
 
 
@@ -159,7 +153,7 @@ MAINTENANCE_RULES = f"""\
     http-request set-var(txn.page,ifnotempty) var(txn.rules),field(2,|) if has_rules
     acl has_page var(txn.page) -m found
     http-request set-var(txn.admitted) var(txn.rules),field(3,|) if has_page
-    http-request set-var(txn.refusal) str({IN_MAINTENANCE}) if has_page !{{ {_is_listed("admitted")} }}
+    http-request set-var(txn.refusal) str({IN_MAINTENANCE}) if has_page !{{ {is_listed("admitted")} }}
     acl gets_page var(txn.refusal) -m found
     # It is no error, although its status would make it one.
     http-request set-log-level info if gets_page
@@ -190,7 +184,7 @@ RATE_RULES = "".join(
     acl is_too_fast var(txn.wait_s) -m found
     http-request set-log-level err if is_too_fast
     {_read_body("is_too_fast")}
-    http-request return status 429 {_TEXT} hdr retry-after %[var(txn.wait_s)] string "too many requests\\n" if is_too_fast
+    http-request return status 429 {PLAIN} hdr retry-after %[var(txn.wait_s)] string "too many requests\\n" if is_too_fast
     # Only what is admitted counts, so a client that is too fast still gets its share.
     http-request sc-inc-gpc0(0) if has_rate
 """,
