@@ -77,7 +77,7 @@ def _choosing_in_group(group: click.Group) -> click.Group:
         name, command, rest = group.resolve_command(ctx, args)
         return name, command and choosing_host(ctx, command), rest
 
-    changed = copy(group)
+    changed = copy(group)  # groups have several classes, so the copy gets the method, and no subclass
     changed.resolve_command = resolve  # type: ignore[method-assign]
     return changed
 
