@@ -110,7 +110,7 @@ done
 paths_of() {
     local place
     if [[ $1 == python3 ]]; then
-        type -P "$root/usr/bin/python3" python3 python3.{14,13,12,11}
+        type -P "$root/usr/bin/python3" python3 python3.{15,14,13,12,11}
         return
     fi
     for place in "${places[@]}"; do
