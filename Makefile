@@ -13,7 +13,7 @@ tests = $(wildcard $(addprefix tests/,$(1)))
 
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
-.PHONY: help setup demo-setup demo test extended check bench campaign faults overload clients client-programs newest deb hosts vm soak fuzz sim \
+.PHONY: help setup demo-setup demo test extended check bench campaign faults overload clients client-programs oldest deb hosts vm soak fuzz sim \
 	apps month everything nightly proto docs site screenshots clean lock gates python fuzzer root
 
 help:
@@ -69,14 +69,14 @@ apps: setup  ## the sample applications under load, with images made from Debian
 clients: setup client-programs  ## the real Traefik, docker, Ansible, Testcontainers and others against Covey (as root)
 	@$(LONG) $(PYTEST) -p tests.support.runs.failures_at_once --durations=10 $(call tests,clients)
 
-newest:  ## the tests that need no root, on the newest Python; COVEY_PYTHON=path names the interpreter
-	@tests/newest_python.sh -n 2 --dist worksteal -m "not root and not programs" $(call tests,shape unit properties scenarios sim integration)
-	@test "$$(id -u)" != 0 || tests/newest_python.sh tests/integration/runtime/test_stored_volumes.py
+oldest:  ## the tests that need no root, on the oldest Python; COVEY_PYTHON=path names the interpreter
+	@tests/oldest_python.sh -n 2 --dist worksteal -m "not root and not programs" $(call tests,shape unit properties scenarios sim integration)
+	@test "$$(id -u)" != 0 || tests/oldest_python.sh tests/integration/runtime/test_stored_volumes.py
 
 vm: setup  ## what only Debian's kernel can show, in a virtual machine (as root); resumes like make everything
 	@$(LONG_RUN) vm
 
-everything: setup client-programs  ## test, extended, campaign, hosts, apps, clients and newest (as root, on an idle machine); resumes; MINUTES=n limits a call
+everything: setup client-programs  ## test, extended, campaign, hosts, apps, clients and oldest (as root, on an idle machine); resumes; MINUTES=n limits a call
 	@$(LONG_RUN) everything
 
 ##@ Searches for faults

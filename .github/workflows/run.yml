@@ -32,7 +32,7 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
-      - name: Install micromamba, for the real clients and the newest Python
+      - name: Install micromamba, for the real clients and other Pythons
         if: inputs.command != '.ci/run'
         uses: mamba-org/setup-micromamba@v2
         with:

@@ -53,14 +53,14 @@ def campaign(_seed: int) -> Plan:
 
 def everything(_seed: int) -> Plan:
     """Every fixed case. `test` comes late: CI runs it on each commit, so a failure is more likely in the others."""
-    newest = ["tests/newest_python.sh"]
+    oldest = ["tests/oldest_python.sh"]
     return Plan(
         [
             *(Part(name, [name], f"{_NOT_NIGHTLY} and not alone", SERIAL) for name in _PROGRAMS),
             _CAMPAIGN,
-            Part("newest", _FOLDERS[:-1], "not root and not programs", command=newest, is_long=False),
+            Part("oldest", _FOLDERS[:-1], "not root and not programs", command=oldest, is_long=False),
             Part(
-                "newest-root", ["integration/runtime/test_stored_volumes.py"], command=newest, is_long=False
+                "oldest-root", ["integration/runtime/test_stored_volumes.py"], command=oldest, is_long=False
             ),
             Part("test", _FOLDERS, "not alone", is_long=False),
             Part("gates", command=["tests/gates.sh"], queue=BACKGROUND),

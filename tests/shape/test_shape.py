@@ -280,7 +280,8 @@ def test_supported_pythons_are_the_same_everywhere() -> None:
     assert settings["tool"]["basedpyright"]["pythonVersion"] == newest
     assert f"Python {oldest} to {newest}" in (ROOT / "docs/reference/package.md").read_text()
     setup = (ROOT / "deploy/setup.sh").read_text()
-    assert not [version for version in versions if f" python{version}" not in setup]
+    assert (ROOT / ".python-version").read_text() == f"{newest}\n", "setup.sh tries that first"
+    assert not [version for version in versions[:-1] if f" python{version}" not in setup]
 
 
 def test_changelog_keeps_its_shape() -> None:

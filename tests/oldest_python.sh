@@ -1,27 +1,27 @@
 #!/usr/bin/env bash
-# Runs pytest with these arguments on the newest Python that Covey supports, as .venv has the system's.
+# Runs pytest with these arguments on the oldest Python that Covey supports, as .venv has the newest.
 #
-# The interpreter is $COVEY_PYTHON; else the newest python3.N on PATH, if it is new enough; else one that micromamba or
-# uv installs. It and its virtual environment are kept in build/newest-python, which `make clean` removes.
+# The interpreter is $COVEY_PYTHON; else that version on PATH; else one that micromamba or
+# uv installs. It and its virtual environment are kept in build/oldest-python, which `make clean` removes.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-home=$PWD/build/newest-python
-minor=$(sed -n 's/.*"Programming Language :: Python :: 3\.\([0-9]*\)".*/\1/p' pyproject.toml | sort -n | tail -1)
+home=$PWD/build/oldest-python
+minor=$(sed -n 's/.*"Programming Language :: Python :: 3\.\([0-9]*\)".*/\1/p' pyproject.toml | sort -n | head -1)
 
 fail() {
-    printf 'newest_python.sh: %s\n' "$1" >&2
+    printf 'oldest_python.sh: %s\n' "$1" >&2
     exit 1
 }
 
-runs() {  # INTERPRETER MINOR: it starts, and has at least this version
-    "$1" -c "import sys; sys.exit(sys.version_info < (3, $2))" 2>/dev/null
+runs() {  # INTERPRETER: it starts, and Covey supports its version
+    "$1" -c "import sys; sys.exit(sys.version_info < (3, $minor))" 2>/dev/null
 }
 
 find_python() {
     local each
-    for each in $(compgen -c python3. | grep -E '^python3\.[0-9]+$' | sort -ruV) "$home"/*-python/{,*/}bin/python3; do
-        if runs "$each" "$minor"; then
+    for each in "/usr/bin/python3.$minor" "python3.$minor" "$home"/*-python/{,*/}bin/python3; do
+        if runs "$each"; then
             printf '%s' "$each"
             return
         fi
@@ -41,7 +41,7 @@ install_python() {
 
 if [[ -n ${COVEY_PYTHON:-} ]]; then
     python=$COVEY_PYTHON
-    runs "$python" 11 || fail "COVEY_PYTHON=$python is no Python 3.11 or newer; name an interpreter, like python3.$minor"
+    runs "$python" || fail "COVEY_PYTHON=$python is no Python 3.$minor or newer; name an interpreter, like python3.13"
 elif ! python=$(find_python); then
     install_python && python=$(find_python) ||
         fail "there is no Python 3.$minor, and neither micromamba nor uv could install it; install it, or set COVEY_PYTHON"
