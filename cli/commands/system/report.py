@@ -17,7 +17,7 @@ from cli.options import example
 from cli.report_contents import gather
 from covey.client.host import Host
 from covey.errors import FailedPrecondition
-from covey.model.quantity import size_text
+from covey.model.quantity import data_size
 from covey.wording.text import table
 
 
@@ -40,11 +40,11 @@ def report(host: Host, file: Path) -> None:
     echo(
         table(
             ("FILE", "SIZE"),
-            [(name, size_text(len(text.encode()))) for name, text in sorted(contents.items())],
+            [(name, data_size(len(text.encode()))) for name, text in sorted(contents.items())],
         )
     )
     print_warnings(f"no answer: {each}" for each in silent)
-    echo(f"\n{file}: {size_text(file.stat().st_size)}, without secrets. Read summary.txt first.")
+    echo(f"\n{file}: {data_size(file.stat().st_size)}, without secrets. Read summary.txt first.")
 
 
 @contextmanager
