@@ -61,7 +61,9 @@ def assert_serves(bed: Bed, host: Host) -> None:
 
 def until_repaired(host: Host, command: str) -> None:
     run_in(host.path, *command.split())
-    wait_until(command, lambda: not host.ask("audit"), details=host.logged)
+    wait_until(
+        command, lambda: not host.ask("audit"), details=lambda: f"{host.ask('audit')}\n{host.logged()}"
+    )
     assert DAMAGE[command] in host.ask("last_repair")
 
 
