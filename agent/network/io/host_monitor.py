@@ -19,6 +19,7 @@ from subprocess import SubprocessError
 
 from covey import limits
 from covey.errors import CoveyError
+from covey.io import call_errors
 from covey.io.waiting import aligned_s, within
 from covey.model.quantity import rounded
 
@@ -143,14 +144,16 @@ class HostMonitor:
         loop, due_s = asyncio.get_running_loop(), 0.0
         while True:
             await within(aligned_s(FIREWALL_CHECK_S), self._soon.wait())
-            if self._soon.is_set() or loop.time() >= due_s:
-                self._soon.clear()
-                await run(self.check)
-                await run(self.check_mtu)
-                await run(self.check_rule_order)
-                due_s = loop.time() + limits.network_check_s
-            else:
-                await run(self._check_briefly)
+            # Nobody awaits this task, so an error would end all checks and repairs without a word.
+            with call_errors.contained("a check of this host's network"):
+                if self._soon.is_set() or loop.time() >= due_s:
+                    self._soon.clear()
+                    due_s = loop.time() + limits.network_check_s
+                    await run(self.check)
+                    await run(self.check_mtu)
+                    await run(self.check_rule_order)
+                else:
+                    await run(self._check_briefly)
 
     def _check_briefly(self) -> None:
         self.check_tables()

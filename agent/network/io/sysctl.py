@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 
 from covey.io import netns
@@ -16,9 +17,8 @@ def read(netns_path: Path | None, paths: Iterable[str]) -> dict[str, str]:
     def look() -> dict[str, str]:
         found = {}
         for each in wanted:
-            file = _ROOT / each
-            if file.exists():
-                found[each] = " ".join(file.read_text().split())
+            with suppress(FileNotFoundError):  # a link's settings go with it, also while they are read
+                found[each] = " ".join((_ROOT / each).read_text().split())
         return found
 
     return netns.call_inside(netns_path, look)
