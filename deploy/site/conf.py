@@ -77,12 +77,12 @@ def add_navigation(app: Sphinx, page: str, source: list[str]) -> None:
         source[0] += format_toctree("Overview <self>", f"All pages, by task <{INDEX}>")
         for group, pages in read_groups(Path(app.srcdir, f"{INDEX}.md").read_text()).items():
             source[0] += format_toctree(f':caption: "{group}"', *pages)
-    elif page == DECISIONS:
+    elif page == DECISIONS and any(Path(app.srcdir, DECISIONS).parent.glob("[0-9]*.md")):
         source[0] += format_toctree(":glob:", "*")
 
 
 def fold_navigation(app: Sphinx, page: str, template: str, context: dict[str, Any], tree: object) -> None:
-    """Close all groups of the sidebar but the page's own. The theme would list over a hundred pages at once."""
+    """Close all groups of the sidebar but the page's own. The theme would list all pages at once."""
 
     def fold(group: re.Match[str]) -> str:
         state = " open" if "current-page" in group[2] else ""

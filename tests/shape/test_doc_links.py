@@ -7,7 +7,8 @@ A path is written in backticks, in one of these forms:
 * `tests/scenarios/raft_*.txt`, `manager/*/__init__.py`: at least one file or folder matches;
 * `covey/limits.py:control_port`: the file contains that word.
 
-Paths in code blocks are checked, too, if they begin with a folder of the repository.
+Paths in code blocks are checked, too, if they begin with a folder of the repository. So are the pages, headings and
+decisions that code, messages and samples name.
 """
 
 import re
@@ -27,6 +28,14 @@ QUOTED = re.compile(r"`[^`\n]*`")
 PATH = re.compile(r"(?P<path>[\w.*-]+(?:/[\w.*-]+)*/?)(?::(?P<name>[A-Za-z_]\w*))?")
 WORD = re.compile(r"(?<![\w/.$~:-])[\w.*-]+/[\w./*-]*\w(?![\w:])")
 SUFFIXES = (".py", ".proto", ".md", ".sh", ".service")  # `.toml` and the like are on users' hosts, too
+
+PAGE_IN_CODE = re.compile(r"(\]\()?(?<![\w./$}-])([\w./-]+\.md)\b(?:#([\w-]+))?")
+WITH_INVENTED_PAGES = (
+    "/test_doc_links.py",
+    "/test_performance_page.py",
+    "/test_site.py",
+    "/page_budgets.toml",
+)
 
 
 def pages() -> list[Path]:
@@ -53,6 +62,46 @@ def test_links_lead_somewhere() -> None:
     found = pages()
     assert len(found) > 20
     assert not [link for page in found for link in broken(page)]
+
+
+def broken_in_code(name: str, text: str) -> Iterator[str]:
+    """The pages, headings and decisions that a file names, but that do not exist."""
+    for link, path, anchor in PAGE_IN_CODE.findall(text):
+        if path.startswith("docs/") or link:  # generators write links into the pages in docs/reference
+            found = [folder / path for folder in (ROOT, (ROOT / name).parent, ROOT / "docs/reference")]
+        elif name.startswith("tests/") or "/" in path or path.removesuffix(".md").isupper():
+            continue
+        else:
+            found = [page for page in pages() if page.name == path]
+        if not any(page.is_file() and (not anchor or anchor in anchors(page.resolve())) for page in found):
+            yield f"{name}: {path}{anchor and '#'}{anchor}"
+    for number in re.findall(r"\bADR (\d+)", text):
+        in_index = any(each.startswith(f"{number}-") for each in anchors(ROOT / "docs/adr/index.md"))
+        if not in_index and not matches(ROOT / "docs/adr", f"{number:0>4}-*.md"):
+            yield f"{name}: ADR {number}"
+
+
+def test_pages_that_code_and_messages_name_exist() -> None:
+    names = [name for name in repository.files() if not name.endswith((".md", *WITH_INVENTED_PAGES))]
+    texts = ((name, (ROOT / name).read_bytes().decode(errors="replace")) for name in names)
+    named = ((name, text) for name, text in texts if ".md" in text or "ADR " in text)
+    wrong = [each for name, text in named for each in broken_in_code(name, text)]
+    assert not wrong, "\n".join(wrong)
+
+
+@pytest.mark.parametrize(
+    ("text", "is_wrong"),
+    [
+        ("see docs/how-to/answer-alerts.md#coveynodedown, cli.md and [it](../index.md)", False),
+        ("see docs/how-to/answer-alerts.md#nothing", True),
+        ("see docs/nothing.md.", True),
+        ("see nothing.md", True),
+        ("see [it](../how-to/nothing.md)", True),
+        ("see ADR 999", True),
+    ],
+)
+def test_a_wrong_page_in_code_is_found(text: str, is_wrong: bool) -> None:
+    assert any(broken_in_code("cli/app.py", text)) is is_wrong
 
 
 def test_every_page_is_in_the_index() -> None:
