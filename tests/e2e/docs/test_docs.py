@@ -17,7 +17,6 @@ SLOW = (
     "publish-a-port.md",
     "serve-https.md",
     "limit-who-may-connect.md",
-    "show-a-maintenance-page.md",
     "find-out-why-a-start-is-slow.md",
     "drain-a-node.md",
     "deploy-stacks.md",

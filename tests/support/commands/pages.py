@@ -31,6 +31,8 @@ def blocks(page: Path) -> tuple[list[str], list[str]]:
     found, reasons = list[str](), list[str]()
     for block in BLOCK.finditer(page.read_text()):
         language, _, rest = block["info"].partition(" ")
+        if language == "console":  # `tests/support/manual` runs these
+            continue
         assert language == "sh", f"{page.name}: commands are in blocks named sh"
         if rest:
             assert re.fullmatch(r"no-run: \S.+", rest), f"{page.name}: '{rest}' is not 'no-run: reason'"
@@ -104,11 +106,6 @@ EXPECTED = {
         r"only 192\.0\.2\.0/24, 198\.51\.100\.7/32 may connect",
         r"a password is needed\nversion=1 task=staging\.",
         r"its routes deny 203\.0\.113\.7/32",
-    ),
-    "show-a-maintenance-page.md": (
-        r"shop is in maintenance; its routes admit only 192\.0\.2\.7/32",
-        r"1/1 \(in maintenance\)",
-        r"shop is not in maintenance",
     ),
     "publish-a-port.md": (
         r"version=1 task=web\.",
