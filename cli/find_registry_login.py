@@ -1,4 +1,8 @@
-"""Finds the login that `--with-registry-auth` sends: reads the files of `docker login`, and asks credential helpers."""
+"""Finds the login that `--with-registry-auth` sends: reads the files of `docker login`, and asks credential helpers.
+
+The files are `$REGISTRY_AUTH_FILE`, Docker's `config.json`, and `containers/auth.json` in the runtime folder and in
+~/.config. The login with the longest matching name wins, and of equal ones the first.
+"""
 
 import os
 import shutil

@@ -2,6 +2,10 @@
 
 A *statement* is what a spec says of one: its entries or a digest of its value, `ENDED` if a label turns it off, or else
 nothing. A revision has those of the files that last deployed its service. So another value was set by hand.
+
+A rollback never brings back `none` for backups. An earlier, narrower list returns, and so does an earlier command or
+database of backups, unless a flag has overridden the files. Backups and a standby that came with a service's first
+volume leave with it. A rollback of a service is refused if it would change nothing else.
 """
 
 import hashlib

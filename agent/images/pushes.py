@@ -1,4 +1,8 @@
-"""Pushes the cluster's images from this node's blobs to a registry, by skopeo."""
+"""Pushes the cluster's images from this node's blobs to a registry, by skopeo.
+
+A push has this node's settings for registries. It compresses plain layers, so the image gets another digest in the
+registry. That can also happen to a pulled image, of which only this node's platform is pushed.
+"""
 
 # shell: runs skopeo, and looks at how far it has read
 

@@ -2,6 +2,11 @@
 
 skopeo checks signatures, but it looks up the place that it copies from: a mirror, or the folder with a loaded image. So
 the requirements of the name are looked up here, and given to skopeo as the whole policy of that copy (ADR 43).
+
+An image that the node has, even under another name, is checked against the registry unless it has passed with the same
+name, requirements and keys. That fails while the registry is down, and with `--pull never`. An image from a mirror
+needs a signature for its original name; if the mirror has none, the registry is asked. A task does not start if the
+policy or a key cannot be read. A folder `registries.d` beside the file `signature-policy` replaces the host's.
 """
 
 from collections.abc import Iterator, Sequence

@@ -2,6 +2,11 @@
 
 Only what reaches the cluster counts: the services that are deployed, what they use, and of their definitions the values
 that no later one replaces. Messages never quote a value.
+
+An unset variable is refused in what runs, in ports, routes and mounts, in what protects a service or a network, and in
+credentials. A credential is known by a whole word such as PASSWORD, SECRET, TOKEN or KEY in its name or in the name
+that gets it, or by its place, as in a URL. Names like PASSWORD_FILE, TOKEN_TTL and PUBLIC_KEY are none. The same holds
+for a line of `.env`, such as `PW=ab$cd`. A name alone in `environment` passes, and `config` only warns.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

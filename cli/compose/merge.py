@@ -6,6 +6,16 @@ The later one wins. Maps are merged by key, and lists are joined without repeati
 Where their result would be broken, it is not copied. Docker joins two health checks to one command, and keeps only one
 of several ports that are published under the same number (DNS over TCP and UDP) or under none. Compose keeps two ports
 that cannot both be published.
+
+| | `-c`, as in Docker's stacks | `extends` and `include`, as in Compose |
+|---|---|---|
+| `false`, `0`, `""` | are refused; from a variable, the earlier value stays, with a warning | win |
+| a port replaces | those with the same number and protocol | the same, unless they have different addresses |
+| a secret or config replaces | those with the same source or target | those with the same target |
+| `aliases` | are replaced | are joined |
+| a later `env_file` | wins over an earlier `environment` | does not |
+
+`x-autoscale` is merged if it is a map, and replaced if it is text. The rules of `develop.watch` add up.
 """
 
 from collections.abc import Iterator

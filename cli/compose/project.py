@@ -1,4 +1,16 @@
-"""Finds the files, the variables and the name of a project as Compose does, for `covey compose`."""
+"""Finds the files, the variables and the name of a project as Compose does, for `covey compose`.
+
+The first source that applies is used, as in Compose 5.5.1:
+
+* Files: `-f`; COMPOSE_FILE; `compose.yaml` and the like in this folder or the nearest one above, with its override
+  file.
+* Variables: the shell; `--env-file` or COMPOSE_ENV_FILES, or else `.env`.
+* The name: `-p`; COMPOSE_PROJECT_NAME; `name` in the files; the folder.
+* Profiles: `--profile`; COMPOSE_PROFILES. Naming a service adds its profiles.
+
+Unlike in a stack, `stdin_open` and `links` without an alias have an effect, only the secrets and configs that services
+mount are read, and these may be empty.
+"""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence

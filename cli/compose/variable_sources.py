@@ -1,4 +1,9 @@
-"""Where variables come from: the shell, `.env` files, the name of the stack, and the env files of services."""
+"""Where variables come from: the shell, `.env` files, the name of the stack, and the env files of services.
+
+The first that has a variable wins: the shell; `.env` beside the first file; for COMPOSE_PROJECT_NAME, the files'
+`name`; in an included file, the `env_file` of its `include`, or else the `.env` of its folder. In `environment`, a name
+without a value gets it from these, and a name with an empty value from the shell.
+"""
 
 from collections.abc import Container, Mapping, Sequence
 from copy import copy

@@ -3,6 +3,9 @@
 With a colon, an empty variable counts as missing. `$$` stands for a dollar sign, and so does a `$` that begins no
 variable. Only values are filled in, not keys. The result is text; whoever needs a number or a truth value reads it from
 there. Errors do not quote the text, which can hold a password.
+
+As in Docker's stacks, a default ends at the first `}` that closes no variable in it: with `H=box`, `${H:-{a}}` is
+`box}`. Compose reads `box`, so a deploy of a stack refuses such a value.
 """
 
 import re

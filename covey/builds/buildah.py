@@ -1,4 +1,24 @@
-"""Runs buildah so that it builds as Docker does. `buildah_steps` says what that takes."""
+"""Runs buildah so that it builds as Docker does. `buildah_steps` says what that takes.
+
+`FROM` and `--from` look in the cluster, then in buildah's store, then in the registry. `--pull` skips the store, and
+the cluster only for a name with a registry host or the name that is being built. `FROM team/base` means Docker Hub,
+unless the machine sets `unqualified-search-registries`. Layers that the cluster lacks are written to `TMPDIR`, or to
+/var/tmp.
+
+The image still differs from BuildKit's in these cases, with buildah 1.28 (Debian 12) and 1.39 (Debian 13):
+
+* 1.28 removes a path that `RUN --mount` covers. That is prevented, but a stage that is only copied from can lose a path
+  that a step or the base has created, except usual ones such as /tmp.
+* After `ONBUILD WORKDIR` in the base, a new folder may belong to root instead of the `USER`. There is a warning.
+* `RUN --mount` in a folder that does not exist leaves the empty folder. It belongs to the step's `USER`, or to root in
+  system folders such as /etc.
+* `COPY` of a file onto a symbolic link replaces the link. BuildKit overwrites the link's target.
+* `COPY` of a folder whose subfolder is a symbolic link in the image, such as /lib, succeeds. BuildKit refuses it.
+* `COPY --parents` into folders that exist gives them the owner of the step.
+* With several files for a target without a final `/`, the target becomes a folder, or the build fails.
+* buildah fetches a context that is a URL itself, so nothing is adapted or cached. Mounts show ignored files. 1.28 then
+  drops what `RUN` changes in a `VOLUME`, and can hang on a step with two caches that have `sharing=locked`.
+"""
 
 import json
 import os

@@ -1,4 +1,14 @@
-"""Names the syntax of today's Dockerfiles that an older buildah lacks. Its own errors blame the Dockerfile."""
+"""Names the syntax of today's Dockerfiles that an older buildah lacks. Its own errors blame the Dockerfile.
+
+`_SYNTAX` has most of it. These fail too, each with an error that names a remedy:
+
+* a wildcard that matches nothing in a stage or an image;
+* `--exclude`, or a here-document with backslashes, in an `ONBUILD` step or with an expression like `${NAME%suffix}`;
+* an `ARG` with the name of an earlier `ENV`, if a value has `$`, `"`, an escape character or several lines;
+* a line of `.dockerignore` that builders read differently, such as `!certs` after `certs/*.pem`;
+* with 1.28: a base image without history, and `RUN` after an `ONBUILD VOLUME` of the base;
+* with 1.39: `COPY --exclude=!FOLDER/FILE` from a stage or an image.
+"""
 
 import re
 from collections.abc import Iterable

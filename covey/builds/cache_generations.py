@@ -2,6 +2,10 @@
 
 Of several cached results of a step Docker takes the newest, and buildah 1.28 the oldest. The old ones cannot be removed,
 as images may be built on them. So such a build gives its stages a new generation, which is a part of their cache key.
+
+Two things are then rebuilt once: other stages with the same base and the same steps up to the first RUN or ADD, and
+steps that mount a stage. For the ONBUILD steps of a base, 1.28 keeps using the oldest result until the cache is pruned.
+If such a step reads an argument or a mount, the cache is not used.
 """
 
 import hashlib

@@ -1,4 +1,10 @@
-"""Images that the cluster keeps itself, and the rules for their names. Pure. See ADR 35."""
+"""Images that the cluster keeps itself, and the rules for their names. Pure. See ADR 35.
+
+A name without a registry host means the cluster's image if there is one, and so does any name with its digest. A name
+with a host means the registry's, unless the same deploy has built it, or a Compose project builds it. A service is
+always pinned to the digest of the cluster's image, even with `--no-resolve-image`, and `--pull` has no effect on it. If
+the name was removed, an update warns, and the service keeps its image.
+"""
 
 import re
 from collections.abc import Collection, Iterable

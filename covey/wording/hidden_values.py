@@ -3,6 +3,10 @@
 Specs do not say which of their texts came from a variable. So free texts, such as commands, are hidden as a whole. Only
 a deploy has the files: it looks for the values of their variables, and also recognizes passwords by their place, in a
 URL or after a name that marks one.
+
+Switches such as `true` are shown, and in a deploy also short values such as `8080` that are no credentials. Of the
+earlier text, a deploy hides each word that the new one does not show. The values of a volume's labels and mount options
+stay hidden even with `--show-values`.
 """
 
 import re

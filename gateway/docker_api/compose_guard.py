@@ -3,6 +3,17 @@
 The client adopts a network or volume that has the name it wants, and `down -v` deletes volumes by their names. Its
 requests do not say what the file calls external. So what a project gets by its own name is refused, and what the file
 spells out can be used. It removes nothing of a stack in either case.
+
+The client's objects are known by the label `com.docker.compose.project`, and its removals by their `User-Agent`, which
+a proxy in front of the socket must pass on. A project's volumes have the label `covey.compose.client-project`. Those
+that were imported from Docker lack it, so stacks can use them.
+
+Only its labels say who made a volume, and only its node has them. So two cases are missed:
+
+* If the node with a project's volume does not answer, a stack that uses it is deployed. That node rejects its tasks,
+  and on others they get an empty volume.
+* If a removed stack's volume is on another node and has no labels, as after some restores, `up` creates an empty one.
+  It also does so if that node does not answer, and the managers have no record of a replica that wrote to the volume.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping

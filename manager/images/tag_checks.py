@@ -1,6 +1,11 @@
 """Decides which tags the leader asks registries about, stores the answers, and makes news of them. Pure.
 
 It changes no spec: people apply a newer image themselves.
+
+It asks only about tags that a service has pulled, with the same login, and skips stopped services, single containers
+and `--pull never`. If a tag has moved, its images are compared with those of the service's digest, so a push for
+another platform is no news. If the registry has lost that digest, the tag counts as newer. A failed look-up waits for
+the next day.
 """
 
 from collections import defaultdict

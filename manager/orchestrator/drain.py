@@ -18,6 +18,10 @@ are stopped.
 
 If a condition of a node makes its tasks unreachable, they are replaced in the same way, but without a deadline. On such
 a node, tasks that their data holds stay, and so do the tasks of jobs and global services.
+
+While a service has other replicas and none of them serves, its task on the drained node runs on, unless its replacement
+waits for the data there. During an update, the slots that it has reached move in the new revision, and the others in
+the old one. A new task that was being prepared on the drained node starts elsewhere, and does not count as failed.
 """
 
 from collections.abc import Collection, Mapping

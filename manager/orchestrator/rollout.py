@@ -17,6 +17,13 @@ more monitor period and is complete.
 
 How far a rollout is can be read off the tasks and `Service.update_status`, at any moment and by any leader. The
 `RolloutTracker` adds only times and failures.
+
+If an old task does not stop, the new one starts anyway after a minute, or after the drain time and grace period if they
+are longer. But its node makes it wait, however long, for an old task that still runs with its named volume.
+
+A paused rollout removes the tasks that were being prepared. Scaling neither resumes it nor disturbs a running one. New
+slots get the old revision while another slot has it. Scaling down removes broken tasks first, and then those of the new
+revision, unless the slots have volumes of their own. A resumed rollout counts failures from zero.
 """
 
 from collections.abc import Mapping, Sequence

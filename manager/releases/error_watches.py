@@ -1,4 +1,17 @@
-"""Opens the watches of errors for a release or a new image, and finds what decides whether a watch may count."""
+"""Opens the watches of errors for a release or a new image, and finds what decides whether a watch may count.
+
+If a deploy or an update follows before the watched one has answered within the limit for 10 s, they are judged
+together, and a failure rolls back both. During the watch of a release, a new image is always judged with it, and so is
+an update of the service with the route or of one that the release has changed.
+
+A watch begins once each changed service has no old tasks or is paused, so with canaries after the promotion. It can
+fail earlier if it waits only for services that the route does not need. A restart, a new version of a secret and a
+failed rollout do not end it.
+
+The baseline is the minute before the change, or up to 5 minutes if that had few requests. The minute after a failed
+change is left out, so that the same mistake fails again. Errors do not count for 15 s after an excused outage, which
+prolongs the watch by at most 2 minutes.
+"""
 
 from collections.abc import Iterable
 

@@ -16,6 +16,14 @@
 | it was stopped | abandoned |
 
 Scaling, a restart and a new version of a secret or config are no such changes: the rollout goes on with them.
+
+A deploy of the same files is no release, even if it runs a failed job again, so its `--rollback-on-failure` has nothing
+to undo. One that takes a failed change out of the files is a release, even if the service was rolled back already.
+
+Commands report the stored outcome. They exit with 0 for a release that has succeeded or waits for a promotion. For one
+that was replaced or abandoned they exit with 1, unless its services are still as it describes and the later releases do
+not fail. A deploy without a release exits with 0 if all its services run, their routed ports are open, and none is
+listed as failing, paused or restarting often.
 """
 
 from collections import defaultdict

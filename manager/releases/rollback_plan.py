@@ -1,4 +1,19 @@
-"""Plans the rollback of a stack: which services get which revision, and which are skipped."""
+"""Plans the rollback of a stack: which services get which revision, and which are skipped.
+
+Each service returns to what last served, without waiting for its `depends_on`. A replica count that a deploy has
+changed goes back too, unless somebody has scaled since. Revoked versions of secrets stay revoked, and versions that
+were added by hand stay in use unless a deploy has replaced them.
+
+* Without `--to`, the target is the state before the last release, and before the failed and abandoned deploys directly
+  before that, unless they have recovered. If the last release is a rollback, nothing changes, unless that was automatic
+  and returned to a failed deploy. A created service that was updated since returns to its first version that worked.
+* With `--to`, the target may have failed, or be newer than one that was returned to. Later changes of images are undone
+  too.
+
+A new version of a secret, or a change of a protection, is no reason to skip a service. Undoing more than two deploys is
+not risky if nothing of the earlier ones has worked or stayed. The rollback is refused if another release was made after
+the command printed its target.
+"""
 
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field

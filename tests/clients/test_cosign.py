@@ -1,4 +1,4 @@
-"""The commands and files of docs/how-to/demand-signed-images.md, with the real cosign and a current skopeo.
+"""The commands and files of docs/how-to/build-images.md#sign-with-cosign, with the real cosign and a current skopeo.
 
 All runs in a network namespace that has only a registry, so no transparency log or other service can take part.
 """
@@ -27,7 +27,7 @@ from tests.support.images.signing import (
 )
 
 pytestmark = pytest.mark.root
-PAGE = Path(__file__).parents[2] / "docs/how-to/demand-signed-images.md"
+PAGE = Path(__file__).parents[2] / "docs/how-to/build-images.md"
 
 
 def test_signatures_by_cosign_work_as_documented(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -46,7 +46,7 @@ def test_signatures_by_cosign_work_as_documented(tmp_path: Path, monkeypatch: py
 
 
 def sign_and_pull(folder: Path, keys: Signer, server: Registry) -> None:
-    section = PAGE.read_text().partition("## Sign with cosign")[2].partition("\n## ")[0]
+    section = PAGE.read_text().partition("### Sign with cosign")[2].partition("\n##")[0]
     section = section.replace("registry.example.com", server.address).replace("/etc/containers", str(folder))
     _, commands, locations, policy = re.findall(r"```\w+.*?\n(.*?)```", section, re.DOTALL)
     new_key, sign = commands.split("\n", 1)

@@ -1,4 +1,8 @@
-"""Tells a pull that is slow from one that has stalled or is rate limited."""
+"""Tells a pull that is slow from one that has stalled or is rate limited.
+
+A pull has no overall time limit, but fails once the registry has sent nothing for 5 minutes. A mirror is given up after
+one silent minute, and the next one or the registry itself is asked.
+"""
 
 # shell: looks at the files and locks of a running skopeo
 

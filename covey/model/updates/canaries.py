@@ -3,6 +3,22 @@
 While `Service.trial` is set, the current revision is a *candidate*. A few of its tasks, the *canaries*, run beside those
 of the stable revision (`covey.model.updates.stable_revision`). A *preview* is a canary that gets none of the service's
 traffic.
+
+An update has no trial if it needs no new tasks, or if the service has no running task. During a trial:
+
+* No other service can take a port or route of either revision.
+* `service ls`, `route ls`, `run --like` and the dashboard use the stable revision. `exec` and `port-forward` prefer an
+  old task. `inspect`, `update`, `stack diff` and `Spec` in Docker's API have the candidate.
+* A change of only the replica count applies at once, and stays after a promotion or rollback. So does any count while
+  the service has 0 replicas.
+* The timer of `promote=` starts again with a new leader, and after a failure with the action `continue`.
+* Previews do not count as serving, for lingering or for dependencies. Docker's API does not list them.
+* A canary runs where its slot has a writable bind, if that node can take it. That of a database waits for the old
+  server.
+
+An update is refused if its canaries could not run beside the old tasks: if, without previews, it removes a container
+port that a published port or a route uses; if it publishes a port in host mode that the old tasks have on every node;
+or if it gives the previews an alias of the old tasks.
 """
 
 from collections.abc import Callable

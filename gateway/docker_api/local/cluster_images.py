@@ -1,4 +1,14 @@
-"""`docker load`, `save`, `tag` and `push`, for the cluster's images and this node's. They need this host's manager."""
+"""`docker load`, `save`, `tag` and `push`, for the cluster's images and this node's. They need this host's manager.
+
+For Docker's clients, a name with a registry host means the image that was last built, loaded, tagged or pulled under
+it. So `docker pull` on a manager takes the name from another image of the cluster. If that has no other name, it
+becomes `replaced/NAME`, until a later pull needs that name. Pulls on workers, by `covey`, for tasks and by `docker
+build --pull` take no name, and neither do pulls from Docker Hub: the cluster's image is preferred until `docker rmi`
+removes it.
+
+A commit leaves out mounts, secrets and the variables that Covey sets. It is refused for files that overlayfs stores by
+`metacopy` or `redirect_dir`.
+"""
 
 # shell: passes on archives between clients and the cluster
 

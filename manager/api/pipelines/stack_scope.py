@@ -1,4 +1,9 @@
-"""What belongs to the stack of a pipeline, and what the pipeline may change of that. Refusals name nothing outside."""
+"""What belongs to the stack of a pipeline, and what the pipeline may change of that. Refusals name nothing outside.
+
+Outside its stack it sees the names and platforms of nodes, the ingress network, and the settings for routes. In its
+builds, `FROM` sees only the stack's images of the cluster. It cannot change a service whose deploy is held for other
+services, or whose canaries try more than an image. Nor can it load a name that a service with access to its node uses.
+"""
 
 from collections.abc import Iterable
 from contextlib import suppress

@@ -1,4 +1,9 @@
-"""Records which command made a stack, and keeps the other one from changing it unasked. Pure."""
+"""Records which command made a stack, and keeps the other one from changing it unasked. Pure.
+
+Stacks from `docker stack deploy`, and those without the label, count as made by `covey stack`. Commands that only read
+are allowed. So are `docker stack rm` and `covey service`, because managers see only requests for single services.
+Without `--take-over`, `covey compose down -v` keeps the volumes that `covey stack` made, even after that stack is gone.
+"""
 
 from collections.abc import Iterator, Mapping
 from random import Random

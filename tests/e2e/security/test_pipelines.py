@@ -20,7 +20,7 @@ from tests.support.images.loaded_images import listed, remove_name
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
 
-PAGE = Path(__file__).parents[3] / "docs/how-to/deploy-from-a-pipeline.md"
+PAGE = Path(__file__).parents[3] / "docs/how-to/deploy-stacks.md"
 IN_SHOP = "--label=com.docker.stack.namespace=shop"
 
 
@@ -43,9 +43,9 @@ def covey(runner: Elsewhere, command: str, *, fails: bool = False) -> str:
 
 
 def test_the_documented_workflow_updates_the_service(runner: Elsewhere, dev: DevCluster) -> None:
-    step = yaml.safe_load(re.findall(r"^```yaml\n(.*?)```", PAGE.read_text(), re.S | re.M)[0])["jobs"][
-        "deploy"
-    ]["steps"][-1]
+    section = PAGE.read_text().partition("\n## Deploy from a pipeline")[2]
+    (workflow,) = re.findall(r"^```yaml\n(.*?)```", section, re.S | re.M)
+    step = yaml.safe_load(workflow)["jobs"]["deploy"]["steps"][-1]
     (sources := runner.directory / "sources").mkdir()
     shutil.copy("/bin/busybox", sources)
     (sources / "index.html").write_text("pushed")

@@ -1,6 +1,6 @@
 """Requests during updates in hard cases: servers that do not stop gracefully, no tasks left, daemons that die.
 
-`docs/explanation/updates-and-drains.md` says what is promised in each case.
+`docs/how-to/update-and-roll-back.md#what-clients-can-rely-on` says what is promised in each case.
 """
 
 import time

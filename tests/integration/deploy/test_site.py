@@ -104,5 +104,5 @@ def test_the_manual_works_on_a_phone_without_other_hosts(checkout: Path) -> None
         assert tab.locator(".diagram img").evaluate("image => image.naturalWidth") > 0
         tab.goto("search.html?q=rollback")
         first = str(tab.locator("ul.search a").first.get_attribute("href"))
-        assert "/roll-back-on-errors.html" in first or "/update-and-roll-back.html" in first
+        assert "/deploy-stacks.html" in first or "/update-and-roll-back.html" in first
     assert [request for request in requests if not request.startswith(url)] == []

@@ -1,4 +1,4 @@
-"""What docs/reference/releases.md promises. The checkers keep their own record of commands and containers."""
+"""What docs/how-to/update-and-roll-back.md#releases promises. The checkers record commands and containers themselves."""
 
 from collections import defaultdict
 from collections.abc import Iterator

@@ -1,6 +1,15 @@
 """Reads what buildx asks for, and refuses what cannot be honoured. Pure.
 
 An option that is not known here gets a warning. BuildKit ignores those too, so clients cannot rely on them.
+
+* Without effect, with a warning: `--cache-from`, an inline cache, `SOURCE_DATE_EPOCH`, `BUILDKIT_*` arguments, options
+  of the output such as `compression`, `--policy` and the built-in policy. `--no-cache-filter` acts like `--no-cache`.
+* Refused before a step runs: a URL or an OCI layout as a context, other outputs, other or several platforms,
+  attestations, `--annotation`, `--cache-to`, `--check`, `--call`, `--ssh`, `--allow`, `--ulimit`, a named network, and
+  a policy beside the Dockerfile.
+
+buildx refuses some of these itself, and advises another driver or image store, neither of which can be used here. It
+does not send `--memory`, and without an output option it drops `--annotation`.
 """
 
 import hashlib
