@@ -4,6 +4,9 @@ The kernel's netem does it, at both ends of the cable. Where the kernel lacks ne
 through vde's wirefilter, in the switch's namespace:
 
     eth0 == to-w1 -- via-w1 (a bridge) -- far-w1 (a tap) == wirefilter == near-w1 (a tap) -- br0
+
+Packets are never reordered. The nodes use this machine's TCP congestion control. If that is BBR, loss hurts much less
+than with cubic, which most hosts use.
 """
 
 import shutil

@@ -278,7 +278,7 @@ def test_supported_pythons_are_the_same_everywhere() -> None:
     assert settings["project"]["requires-python"] == f">={oldest}"
     assert settings["tool"]["mypy"]["python_version"] == newest
     assert settings["tool"]["basedpyright"]["pythonVersion"] == oldest
-    assert f"Python {oldest} to {newest}" in (ROOT / "docs/reference/package.md").read_text()
+    assert f"Python {oldest} to {newest}" in (ROOT / "docs/how-to/deploy-on-hosts.md").read_text()
     setup = (ROOT / "deploy/setup.sh").read_text()
     assert (ROOT / ".python-version").read_text() == f"{newest}\n", "setup.sh tries that first"
     assert not [version for version in versions[:-1] if f" python{version}" not in setup]
@@ -299,4 +299,5 @@ def test_changelog_keeps_its_shape() -> None:
         "### Removed",
         "### Fixed",
         "### Security",
+        "### Upgrade steps",
     }

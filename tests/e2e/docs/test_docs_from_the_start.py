@@ -8,8 +8,7 @@ import pytest
 
 from devcluster.paths import ClusterPaths
 from tests.support.clusters.dev_cluster import remove_cluster
-from tests.support.commands.pages import ROOT, WITH_THEIR_OWN, check_output, run_commands
-from tests.support.images.buildah import private_buildah
+from tests.support.commands.pages import WITH_THEIR_OWN, check_output, run_commands
 from tests.support.runs.campaign import in_campaign
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
@@ -25,8 +24,7 @@ SLOW = (
     "try-on-one-machine.md",
     "reserve-generic-resources.md",
 )
-FIRST_APP = ROOT / "docs/tutorials/first-app.md"
-PAGES = [in_campaign(page) if page.name in SLOW else page for page in WITH_THEIR_OWN if page != FIRST_APP]
+PAGES = [in_campaign(page) if page.name in SLOW else page for page in WITH_THEIR_OWN]
 
 
 @pytest.fixture
@@ -41,20 +39,3 @@ def paths() -> Iterator[ClusterPaths]:
 def test_the_commands_of_a_page(page: Path, paths: ClusterPaths) -> None:
     check_output(page, run_commands(page, paths))
     assert not paths.root.exists(), "it ends with what removes its cluster"
-
-
-@pytest.mark.campaign
-def test_the_first_app(paths: ClusterPaths, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """In a network of its own, where the page's port is free and nothing outside can be reached."""
-    for name, value in private_buildah(tmp_path).items():
-        monkeypatch.setenv(name, value)
-    alone = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@" 2>&1', "sh")
-    output = run_commands(FIRST_APP, paths, alone)
-    check_output(FIRST_APP, output)
-    assert "Updated service hello_web" in output
-    assert "Updated service hello_db" not in output
-
-
-def test_the_first_app_is_shown_as_it_is() -> None:
-    for file in FIRST_APP.with_suffix("").iterdir():
-        assert f"\n{file.read_text()}```" in FIRST_APP.read_text()
