@@ -8,7 +8,8 @@ new, and confirm that with `Withdrawn`. The agent waits for this for a bounded
 3. Open connections may finish, for as long as the service's drain time.
 
 Then the container gets its stop signal. A task that cannot have connections is not drained, and neither is one whose
-service has a drain time of 0. Nothing of this is on disk: after a restart, the agent starts to drain again.
+service has a drain time of 0. One whose volume is superseded only has its ports closed: whatever it still accepted from
+its clients would be given up. Nothing of this is on disk: after a restart, the agent starts to drain again.
 """
 
 from dataclasses import dataclass
@@ -29,6 +30,7 @@ class DrainProgress:
     ports_open: bool = False  # this node forwards its published ports to the container
     withdrawn: bool = False  # no node sends the task new connections any more
     connections_done: bool = False  # no connections are open, or their time is over
+    is_superseded: bool = False  # the service has gone on with other files than those of this task
     withdrawal_deadline_ms: int = 0  # how long to wait for `withdrawn`; 0 until the drain begins
 
     def update(self, assignments: AssignmentCache, task: Task) -> None:
@@ -54,6 +56,8 @@ class DrainProgress:
             return DrainPhase.DRAINED
         if self.ports_open:
             return DrainPhase.PORTS_OPEN
+        if self.is_superseded:
+            return DrainPhase.DRAINED
         if not self.withdrawn and now_ms < self.withdrawal_deadline_ms:
             return DrainPhase.AWAITING_WITHDRAWAL
         return DrainPhase.DRAINED if self.connections_done else DrainPhase.CONNECTIONS_OPEN

@@ -199,6 +199,7 @@ class NodeTasks:
         if orphans:
             self._effects.append(RemoveOrphans(orphans))
         for record in list(self.records.values()):
+            record.drain.is_superseded = record.has_old_files(self.assignments.told)
             if record.goal >= Goal.STOP or record.health is HealthState.UNHEALTHY:
                 record.drain.begin(self.now_ms, unwell=record.goal < Goal.STOP)
             if record.container is ContainerPhase.RUNNING:
@@ -246,6 +247,8 @@ class NodeTasks:
         self._effects += [
             NetworkAssigned(row.value) for row in changed_rows if isinstance(row.value, Network)
         ]
+        if message.changed.volumes or message.removed_volumes or message.full:
+            self._cut_drains_short()
         self._remove_tasks([id for id in self.records if id not in self.assignments.tasks])
         for record in [each for each in self.records.values() if may_be_changed_by(each, message)]:
             record.outdated = True
@@ -257,6 +260,14 @@ class NodeTasks:
             self._ports.watch(record, self.assignments, self.now_ms)
         if message.full:
             self._report_what_managers_missed()
+
+    def _cut_drains_short(self) -> None:
+        """Have the tasks whose volumes are superseded stop without waiting for their clients."""
+        for record in list(self.records.values()):
+            record.drain.is_superseded = record.has_old_files(self.assignments.told)
+            if record.drain.is_superseded and record.goal >= Goal.STOP:
+                self._cancel(record, ActionKind.DRAIN)
+                self._advance(record)
 
     def _report_what_managers_missed(self) -> None:
         """Report the tasks that are further than the managers know."""

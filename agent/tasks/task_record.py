@@ -10,6 +10,7 @@ from agent.health.monitor import HealthMonitor
 from agent.images.images import LocalImage
 from agent.network.networks import Sandbox
 from agent.runtime.runtime import HOST_NETNS, Exit
+from agent.volumes.told_volumes import ToldVolumes
 from covey import limits
 from covey.model.networks.fixed_addresses import AddressKey
 from covey.model.objects import LimitsHit, MountInspection, Revision, Task, TaskStatus, Timeline
@@ -163,7 +164,7 @@ class TaskRecord:
             files_in_use=self.files_in_use,
             awaits_owner=self.awaits_owner,
             awaits_port=self.awaits_port,
-            has_sidecars=self.has_sidecars,
+            has_sidecars=self.has_sidecars and not self.drain.is_superseded,
             outdated=self.outdated,
             address=self.address,
             failed=self.failure is not None,
@@ -218,6 +219,11 @@ class TaskRecord:
     @limits_hit.setter
     def limits_hit(self, value: LimitsHit) -> None:
         self.status = replace(self.status, limits_hit=None if value == _NO_LIMITS_HIT else value)
+
+    def has_old_files(self, told: ToldVolumes) -> bool:
+        """Tell whether it writes to a named volume that is superseded."""
+        names = self.volumes.writable if self.volumes else ()
+        return any(told.is_superseded(name, self.task.volume_ids) for name in names)
 
     def note_observed(self, event: Starvation | WritesScanned, now_ns: int) -> None:
         """Put into the status that the container lacks memory or CPU time, or has written to some of its mounts."""

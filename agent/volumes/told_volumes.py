@@ -53,6 +53,11 @@ class ToldVolumes:
         """Return the volume of a name that is not old."""
         return next((each for each in self.named(name) if each.state is not VolumeState.OLD), None)
 
+    def is_superseded(self, name: str, volume_ids: Collection[str]) -> bool:
+        """Tell whether the directory that a task has of a name is old, as after a switch to its standby."""
+        own = [each for each in self.named(name) if each.id in volume_ids] or self.named(name)
+        return bool(own) and all(each.state is VolumeState.OLD for each in own)
+
     def without(self, ids: Collection[str]) -> "ToldVolumes":
         """Return the same without some volumes."""
         kept = (each for each in self.by_id.values() if each.id not in ids)

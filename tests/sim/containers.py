@@ -8,7 +8,7 @@
   here too: managers do not learn that a task completed on a partitioned node.
 * A task gets the versions of secrets that its revision pins, or newer ones if those were revoked.
 * A task that serves connections gets no stop signal until its agent is told that it is withdrawn, or
-  `withdrawal_wait_ms` have passed. No agent is told so while a ready node still routes to the task.
+  `withdrawal_wait_ms` have passed, or its volume is superseded. No agent is told so while a ready node still routes to the task.
 """
 
 from collections import defaultdict
@@ -113,6 +113,8 @@ class ContainerChecker:
             return
         unhealthy = record.health is HealthState.UNHEALTHY  # it has been draining since it became unhealthy
         if record.status.state is not TaskState.RUNNING or id in agent.withdrawn or unhealthy:
+            return
+        if record.has_old_files(agent.tasks.assignments.told):
             return
         waited_ms = self.world.clock.now_ms - agent.stop_requested_ms.get(id, self.world.clock.now_ms)
         if waited_ms < limits.withdrawal_wait_ms - 1:

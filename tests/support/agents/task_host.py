@@ -272,6 +272,7 @@ class TaskHost:
             networks=tuple(kinds["network"]),  # type: ignore[arg-type]
             endpoints=tuple(kinds["endpoint"]),  # type: ignore[arg-type]
             nodes=tuple(kinds["node"]),  # type: ignore[arg-type]
+            volumes=tuple(kinds["volume"]),  # type: ignore[arg-type]
         )
         host = TaskHost(
             image=self.image,

@@ -1,5 +1,6 @@
 """A running task that is to stop is drained first."""
 
+import pytest
 from msgspec.structs import replace
 
 from agent.tasks.events import (
@@ -14,9 +15,9 @@ from agent.tasks.events import (
 )
 from agent.tasks.node_tasks import TASK_PROGRESS_REPORT_MS
 from covey import limits
-from covey.model.objects import Revision
-from covey.model.specs import EndpointSpec, PortConfig, ServiceSpec, TaskSpec
-from covey.model.states import PublishMode, TaskState
+from covey.model.objects import Retirement, Revision, Volume
+from covey.model.specs import EndpointSpec, Mount, PortConfig, ServiceSpec, TaskSpec
+from covey.model.states import MountKind, PublishMode, TaskState, VolumeState
 from tests.support.agents.task_host import FATAL, TRANSIENT, TaskHost, full, revision, task
 
 S = TaskState
@@ -210,3 +211,49 @@ def test_a_task_removed_before_a_restart_is_not_drained() -> None:
     host.step(AssignmentsReceived(full(revisions=[])))
     host = host.restart()
     assert isinstance(under_way(host, "t1"), SignalContainer)
+
+
+WRITES = revision(drain_ns=5_000_000_000, mounts=(Mount(MountKind.VOLUME, "data", "/data"),))
+CURRENT = Volume("v1", name="data", home="n1", state=VolumeState.READY)
+LEFT = Volume("v2", name="data", home="n1", state=VolumeState.OLD, origin="v1", retirement=Retirement(1))
+
+
+def tell(
+    host: TaskHost, desired: TaskState, *volumes: Volume, ids: tuple[str, ...] = ("v1",)
+) -> list[Effect]:
+    message = full(replace(task("t1", desired), volume_ids=ids), revisions=[WRITES])
+    changed = replace(message.changed, volumes=volumes)
+    return host.step(AssignmentsReceived(replace(message, changed=changed, has_volumes=True)))
+
+
+def writing() -> TaskHost:
+    host = TaskHost()
+    host.settle()
+    tell(host, S.RUNNING, CURRENT)
+    host.run()
+    assert host.state("t1") is S.RUNNING
+    return host
+
+
+@pytest.mark.parametrize("ids", [("v1",), ()])
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_task_whose_volume_has_switched_is_not_drained(ids: tuple[str, ...], restarts: bool) -> None:
+    host = writing()
+    tell(host, S.SHUTDOWN, LEFT, ids=ids)
+    assert isinstance(under_way(host.restart() if restarts else host, "t1"), SignalContainer)
+
+
+def test_a_switch_ends_a_drain_that_has_begun() -> None:
+    host = writing()
+    tell(host, S.SHUTDOWN, replace(CURRENT, state=VolumeState.BUSY))
+    host.step(TasksWithdrawn(("t1",)))
+    assert isinstance(under_way(host, "t1"), DrainConnections), "a planned move loses no request"
+    assert CancelAction("t1") in tell(host, S.SHUTDOWN, LEFT)
+    host.run()
+    assert host.tasks.records["t1"].kill_at_ms
+
+
+def test_an_old_volume_beside_its_own_does_not_shorten_a_drain() -> None:
+    host = writing()
+    tell(host, S.SHUTDOWN, CURRENT, LEFT)
+    assert host.pending == {}

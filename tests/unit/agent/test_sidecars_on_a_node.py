@@ -4,8 +4,10 @@ import pytest
 from msgspec.structs import replace
 
 from agent.tasks.events import AssignmentsReceived, DrainConnections, RestoreNetworks, TasksWithdrawn
-from covey.model.specs import HealthCheck
-from covey.model.states import TaskState
+from covey.model.assignments import Assignments, AssignmentSet
+from covey.model.objects import Volume
+from covey.model.specs import HealthCheck, Mount
+from covey.model.states import MountKind, TaskState, VolumeState
 from tests.support.agents.task_host import TaskHost, full, revision, task
 
 S = TaskState
@@ -73,3 +75,11 @@ def test_it_is_killed_when_its_owner_has_ended(moment: str) -> None:
 def test_the_next_agent_leaves_a_network_alone_that_either_can_change(options: dict, is_left: bool) -> None:
     (restore,) = (each for each in running(**options).restart().effects if isinstance(each, RestoreNetworks))
     assert [(each.task_id, each.self_managed) for each in restore.sandboxes] == [("vpn", is_left)]
+
+
+def test_an_owner_whose_volume_has_switched_does_not_wait_for_it() -> None:
+    options = {"drain_ns": 10**9, "mounts": (Mount(MountKind.VOLUME, "data", "/data"),)}
+    host = assign(running(**options), S.SHUTDOWN, **options)
+    left = AssignmentSet(volumes=(Volume("v", name="data", state=VolumeState.OLD),))
+    host.step(AssignmentsReceived(Assignments(changed=left, has_volumes=True)))
+    assert {id: action.signal for id, action in host.pending.items()} == {"app": 15, "vpn": 15}
