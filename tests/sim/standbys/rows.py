@@ -1,6 +1,7 @@
 """The invariants of the profile "standbys", whatever managers and agents believe. Those of ADR 79 are checked as well.
 
-A container writes one numbered row to all of its volumes at once. The row is *committed* at the home of the bound volume.
+A container writes one numbered row to all of its volumes at once. The row is *committed* if its task has the bound
+volume, at its home. A stale task may still write to an old directory there.
 
 * A slot starts only on a complete snapshot: its volumes are of one moment, unless a switch has warned that it lacks one.
 * It never starts on one that is older than reported. It finds all committed rows, except after a switch for a loss, and
@@ -13,7 +14,7 @@ A container writes one numbered row to all of its volumes at once. The row is *c
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
 from covey.model.objects import Binding, Node, Volume
@@ -47,12 +48,12 @@ class RowChecker:
         self._restarts = Counter[str]()
         self._chosen = set[tuple[str, str]]()  # the volumes and nodes that `volume use` has named
 
-    def on_write(self, node_id: str, row: Row) -> None:
+    def on_write(self, node_id: str, row: Row, volume_ids: Collection[str]) -> None:
         if self.partial_ns and len({self._current[name].home for name in row.volumes}) > 1:
             self._torn.add(row)  # its node was only cut off, and the switch has taken one of its volumes
         for name in row.volumes:
             self._written[name].add(row)
-            if self._is_current(name, node_id):
+            if self._is_current(name, node_id) and self._current[name].id in volume_ids:
                 self._committed[name].add(row)
 
     def on_switch(self, move: PlannedMove) -> None:

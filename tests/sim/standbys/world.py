@@ -152,7 +152,7 @@ class StandbysWorld(OperatorWorld):
                 )
                 for name in row.volumes:
                     self.nodes[each.node].write(name, row)
-                self.rows.on_write(each.node, row)
+                self.rows.on_write(each.node, row, each.task.volume_ids)
 
     def _type(self) -> None:
         if not self.faults_stopped:
