@@ -120,7 +120,8 @@ def mass_silence(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         "most workers stopped responding at once, so their tasks are not replaced for now: "
         + listed(sorted(map(node_name, silent))),
         f"Check the network between them and the managers. After {hold} their tasks are replaced, a few nodes every "
-        f"{step}; to replace those of a node now, run `covey node update --availability drain NODE`",
+        f"{step}; to replace those of a node now, run `covey node update --availability drain NODE`. If a node "
+        "with data is lost: covey node recover NODE",
         began_at_ns=min(map(_down_since, silent)),
     )
 

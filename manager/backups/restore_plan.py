@@ -334,10 +334,11 @@ def _check_dump(view: View, target: RestoreTarget, node: Node, *, has_volumes: b
     if target.spec.mode.kind.job:
         raise FailedPrecondition(f"a dump is loaded by a task that keeps running, and {target.name} is a job")
     own = view.get(Node, slot.task.node_id) if slot.task and slot.task.desired_state.wants_up else None
-    if own is not None and own.status.keeps_tasks:
+    is_stopped = has_volumes and bool(slot.volumes)  # by the restore of its volumes
+    if own is not None and own.status.keeps_tasks and not is_stopped:
         raise FailedPrecondition(
             f"most workers stopped responding at once, so {target.shown} stays on node {node_name(own)} for now; check "
-            "the network, and try again when `covey cluster status` no longer says so, in a few minutes"
+            f"the network, or if that node is lost: covey node update --availability drain {node_name(own)}"
         )
     for other in target.nodes_in_use(view):
         if other.id != node.id:

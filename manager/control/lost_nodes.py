@@ -96,11 +96,6 @@ def find_lost_node(view: View, text: str) -> LostNode:
             f"node {name} is not down, and its data is newer than any copy; if it has just failed, wait until "
             f"`covey node ls` says Down. To retire it: covey node update --availability drain --move-volumes {name}"
         )
-    if node.status.keeps_tasks:
-        raise FailedPrecondition(
-            f"most workers stopped responding at once, so {name} keeps its tasks for now; check the network, and try "
-            "again when `covey cluster status` no longer says so, in a few minutes"
-        )
     return LostNode(name, {node.id}, node)
 
 

@@ -1,6 +1,6 @@
 """Plans the switches to standbys after a loss: which volumes go together, or why they cannot. Nothing is written."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -52,7 +52,7 @@ def plan_switches(
         move = replace(bundle.planned(target), equal_at_ns=at_ns)
         present = [each for each in bundle.slots if each.tasks]
         slots = tuple(sorted([each.name for each in present or bundle.slots] or _former_slots(view, bundle)))
-        warnings = tuple(_left_out(bundle, move, without))
+        warnings = (*_left_out(bundle, move, without), *_silence_warning(view, node_id, slots))
         switch = RecoverySwitch(move, slots, NodeNames(view.all(Node)).typed(target.id), "", warnings)
         try:
             if not at_ns:
@@ -68,6 +68,14 @@ def plan_switches(
             switch = replace(switch, late_ns=_late_ns(view, bundle, at_ns))
         found.append(switch)
     return found
+
+
+def _silence_warning(view: View, node_id: str, slots: Sequence[str]) -> Iterator[str]:
+    if (node := view.get(Node, node_id)) is not None and node.status.keeps_tasks:
+        yield (
+            f"most workers stopped responding at once, so the network may have failed, and {listed(slots)} may still "
+            f"run on {node_name(node)}"
+        )
 
 
 def _former_slots(view: View, bundle: VolumeBundle) -> set[str]:

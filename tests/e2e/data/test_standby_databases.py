@@ -223,10 +223,6 @@ def test_a_database_has_a_standby_again_after_a_drain_and_a_loss_and_survives_a_
             target = names[until_sent(dev)[0].node_id]
             nodes.power_loss(dev.paths, source)
             dev.until("the advice", lambda to=target: f"(standby on {to})" in dev.covey("cluster", "status"))
-            # Two of three workers within a minute are a mass silence.
-            dev.until(
-                "the end of its hold", lambda: "Most workers" not in dev.covey("cluster", "status"), 360
-            )
             said = dev.covey("node", "recover", source, timeout_s=600)
             (moment,) = re.findall(r"gives up what was written after (.*) UTC", said)
             ledger.give_up(source, datetime.fromisoformat(f"{moment}Z").timestamp())

@@ -322,9 +322,6 @@ def test_what_is_refused(cluster: LosingCluster) -> None:
         cluster.recovery("fils")
     with pytest.raises(InvalidArgument, match="one service at a time, not files, more"):
         choose_backups(cluster.listed, ["files", "more"])
-    cluster.set_node("c", NodeState.DOWN, keeps_tasks=True)
-    with pytest.raises(FailedPrecondition, match="most workers stopped responding"):
-        cluster.recovery()
 
 
 def test_a_manager_is_demoted_first_and_replaced_by_a_manager() -> None:
@@ -487,12 +484,3 @@ def test_the_dump_of_a_removed_node_is_known_again_after_its_restore(cluster: Lo
     cluster.take(step)
     cluster.set_node(step.node_id, NodeState.DOWN)
     assert "db (backup from 3 hours ago)" in cluster.problem(f"node-down:{step.node_id}")
-
-
-def test_no_dump_is_restored_while_the_silent_node_keeps_the_task(cluster: LosingCluster) -> None:
-    """The load would fail, and the slot would later start on the volume that was emptied for it."""
-    cluster.add("db", POSTGRES, backup_database="postgres")
-    cluster.lose_c()
-    cluster.set_node("c", NodeState.DOWN, keeps_tasks=True)
-    with pytest.raises(FailedPrecondition, match=r"db\.1 stays on node c for now"):
-        plan_restore(cluster.tables, choose_backups(cluster.listed, ["db"]), "", "", force=False)
