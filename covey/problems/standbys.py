@@ -63,9 +63,18 @@ def _remedy(facts: ProblemFacts, volume: Volume) -> str:
             others = ways_text(facts.copies, volume)
             return f"start {node_name(source)}; if it is lost, {others or 'no other copy is known'}"
     elif keeper is not None and keeper.status.state is NodeState.DOWN:
+        if not is_complete(volume):
+            return f"start {node_name(keeper)}; otherwise another node gets the standby as soon as one fits"
         wait = duration_text(limits.standby_obstacle_ms * 10**6)
         return f"start {node_name(keeper)}; otherwise another node that fits gets the standby within {wait}"
     return "`covey volume ls` shows its state"
+
+
+def _move_hint(facts: ProblemFacts, volume: Volume) -> str:
+    """Suggest a move if the home of a volume takes no snapshots, and two other nodes do."""
+    up = {e.id: e.description.takes_snapshots for e in facts.nodes if e.status.state is NodeState.READY}
+    helps = volume.home in up and not up[volume.home] and sum(up.values()) > 1
+    return f", move it to a node with Btrfs (covey volume move {volume.name} --to NODE)" if helps else ""
 
 
 def _is_restoring(volume: Volume) -> bool:
@@ -85,7 +94,9 @@ def _problem(facts: ProblemFacts, service: str, troubled: list[Volume], *, is_he
     if not state.node_id:
         kind, title = ProblemKind.STANDBY_MISSING, f"Service {service} has no standby"
         cause, detail = f"{volumes} has no standby: {state.fault}", ""
-        remedy = f"fix that, or do without: covey service update --standby off {service}"
+        remedy = (
+            f"fix that{_move_hint(facts, worst)}, or do without: covey service update --standby off {service}"
+        )
     elif not (state.is_late or state.fault):
         kind, title = ProblemKind.STANDBY_NO_ROOM, f"Service {service} could not switch to its standby"
         cause, detail = (

@@ -265,12 +265,17 @@ def _empty_node(view: View, target: RestoreTarget, ready: Collection[Node], fill
     )
 
 
-def _node_rank(view: View, target: RestoreTarget, node: Node) -> tuple[bool, int, int, int, str]:
-    """Return a node's sort key, to spread as the scheduler does: by slots of the service, volumes, and tasks."""
+def _node_rank(view: View, target: RestoreTarget, node: Node) -> tuple[bool, int, bool, int, int, str]:
+    """Return a node's sort key, to spread as the scheduler does: by slots of the service, volumes, and tasks.
+
+    Data that is to have a standby needs a node that takes snapshots.
+    """
     tasks = [each for each in view.find(Task, BY_NODE, node.id) if each.desired_state.wants_up]
     volumes = [
         e for e in view.find(Volume, BY_NODE, node.id) if has_data(e) and e.state is not VolumeState.OLD
     ]
     own = sum(target.name in services_of(b) for e in volumes for b in view.find(Binding, BY_BOUND, e.id))
     is_refused = node.description.feature_level < VOLUMES_SINCE
-    return is_refused, own, sum(not each.is_remote for each in volumes), len(tasks), node_name(node)
+    wants_standby = bool(target.spec.standby_ns) or any(each.standby for each in target.slot.volumes)
+    loses_standby = wants_standby and not node.description.takes_snapshots
+    return is_refused, own, loses_standby, sum(not e.is_remote for e in volumes), len(tasks), node_name(node)

@@ -20,6 +20,7 @@ Invariants:
 
 * A standby keeps its node while its source cannot send, unless that node is removed.
 * A complete standby that ends, or gets another node, becomes a `SpareCopy`. It stays until its successor is complete.
+* The standby of a removed service gets a last pass after its tasks have ended, unless no pass can be made.
 * A standby's node has the truth about what it holds. It writes a standby's time to disk before a switch relies on it.
 * A source sends no files with a lower stamp than its standby has. The managers store that stamp when passes stop.
 * The files of a standby go to the trash. They are deleted at once only if its successor has all their writes.

@@ -174,13 +174,16 @@ class Chores:
             missing = await make_pass(nodes, job, self._leader.now_ns)
         except CoveyError as error:
             for progress in job.progress.values():
-                progress.note_failure(str(error), self._leader.now_ms())
+                progress.note_failure(
+                    str(error), self._leader.now_ms(), is_disk_full=isinstance(error, DiskFull)
+                )
             if isinstance(error, DiskFull) and error.node_id == job.node_id:
                 self.planner.note_fit(each, job.node_id, self._leader.now_ms(), has_fitted=False)
             raise
         self.planner.note_fit(each, job.node_id, self._leader.now_ms(), has_fitted=True)
         for progress in job.progress.values():
             progress.note_success(begun_ms + each.interval_ns // 10**6)
+            progress.has_last_pass = each.is_last
             progress.image_error = progress.image_error if missing else ""
         self._missing = {
             key: e for key, e in self._missing.items() if e.volumes.keys().isdisjoint(job.volumes)

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from covey import limits
 from covey.model.objects import Binding, Node, SpareCopy, Volume
 from covey.model.standbys import StandbyStatus, is_complete, standby_node
+from covey.model.states import NodeState
 from manager.store.draft import Draft
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_BOUND, BY_VOLUME, View
@@ -14,7 +15,7 @@ from manager.volumes import records, spares
 from manager.volumes.standby_records import AT_ONCE, place_standby, set_leaving, with_standbys
 
 from .placement import StandbyNodes, standby_conflict
-from .progress import ProgressTable
+from .progress import FAILURES_SHOWN, ProgressTable
 from .restarts import begin_restart, continue_restart, restart_obstacle
 from .sets import StandbySet, data_fault, find_sets, is_ready, node_fault, source_fault
 
@@ -56,7 +57,8 @@ class StandbyPlanner:
         sets, stored = self.sets(draft.base), with_standbys(draft)
         self.progress.keep_only(stored)
         self._unfit_until_ms = {key: ms for key, ms in self._unfit_until_ms.items() if now_ms < ms}
-        due = {*self._unfit_until_ms, *(each.id for each in stored if 0 < _leaves_at_ns([each]) <= now_ns)}
+        leaving = (e for e in stored if 0 < _leaves_at_ns([e]) <= now_ns or _is_stranded(draft, [e]))
+        due = {*self._unfit_until_ms, *(each.id for each in leaving)}
         renews = now_ms >= self._check_at_ms
         checks = due != self._checked_due or (renews and draft.index != self._checked_index)
         if renews:
@@ -64,10 +66,11 @@ class StandbyPlanner:
         if checks:
             self._checked_index, self._checked_due = draft.index, {*due}
         nodes = StandbyNodes(draft, self._unfit_until_ms)
-        wanted = {source.id for each in sets for source in each.sources}
+        staying = [each for each in sets if self._stays(draft, each, now_ns)]
+        wanted = {source.id for each in staying for source in each.sources}
         for volume in stored:
             self._review(draft, volume, now_ns, is_wanted=volume.id in wanted)
-        for each in sets:
+        for each in (each for each in sets if not each.is_ending):
             continue_restart(draft, each, renews=renews)
             if each.is_moving:
                 for source in each.sources:
@@ -86,6 +89,18 @@ class StandbyPlanner:
                 self._unfit_until_ms.pop((source.id, node_id), None)
             else:
                 self._unfit_until_ms[source.id, node_id] = now_ms + int(limits.standby_unfit_retry_s * 1000)
+
+    def _stays(self, view: View, each: StandbySet, now_ns: int) -> bool:
+        """Tell whether a set keeps its standbys. One that ends does until its last pass is made, or cannot be."""
+        rows = [self.progress.of(source, now_ns) for source in each.sources]
+        for progress in rows:
+            progress.has_last_pass &= each.is_last
+            if each.is_last and not progress.failures:
+                progress.due_ms = 0
+        if not each.is_ending:
+            return True
+        is_over = all(e.has_last_pass for e in rows) or any(e.failures >= FAILURES_SHOWN for e in rows)
+        return not (is_over or pause_of(view, each))
 
     def _review(self, draft: Draft, volume: Volume, now_ns: int, *, is_wanted: bool) -> None:
         """End a standby that cannot serve. Store its stamp while no pass succeeds, so that an older disk is noticed."""
@@ -145,7 +160,8 @@ class StandbyPlanner:
         """
         node = draft.get(Node, standby_node(volumes[0]))
         assert node is not None, "a node that is removed loses its standbys"
-        at_ns = AT_ONCE if nodes.is_unfit(each, node.id) else _leaves_at_ns(volumes)
+        is_urgent = nodes.is_unfit(each, node.id) or _is_stranded(draft, volumes)
+        at_ns = AT_ONCE if is_urgent else _leaves_at_ns(volumes)
         is_excused = at_ns != AT_ONCE and _awaits_reboot(draft, node)  # an earlier obstacle keeps its time
         if not nodes.obstacle(each, node):
             at_ns = 0
@@ -204,6 +220,13 @@ def _take_back(draft: Draft, volume: Volume, former: SpareCopy) -> None:
 
 def _leaves_at_ns(volumes: Sequence[Volume]) -> int:
     return min(filter(None, (each.standby.leaves_at_ns for each in volumes if each.standby)), default=0)
+
+
+def _is_stranded(view: View, volumes: Sequence[Volume]) -> bool:
+    """Tell whether the node of these standbys has failed before any was complete, so that nothing is worth a wait."""
+    node = view.get(Node, standby_node(volumes[0]))
+    has_failed = node is not None and node.status.state is NodeState.DOWN and node.reboot is None
+    return has_failed and not any(map(is_complete, volumes))
 
 
 def _awaits_reboot(view: View, node: Node) -> bool:

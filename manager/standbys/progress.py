@@ -11,7 +11,7 @@ from covey.statemachine.backoff import doubled
 
 RETRY_MS, RETRY_MS_MAX = 1_000, 30_000  # after failed passes
 FAILURES_SHOWN = (
-    3  # failed passes after which a standby without a snapshot has a fault, although it is not late
+    3  # failed passes after which a first copy has a fault, a full disk counts, and a last pass is given up
 )
 FAULT_KEPT_MS = 60_000  # errors may differ each time, and each new text costs a log entry
 
@@ -31,6 +31,8 @@ class StandbyProgress:
     failures: int = 0
     error: str = ""
     error_since_ms: int = 0
+    is_disk_full: bool = False  # the last failure was for lack of space, on either node
+    has_last_pass: bool = False  # it has all that a removed service has written
     lacks_snapshot: bool = False  # the source has not made the last one that it was asked for
     needs_restart: bool = False
     source_has_standby: bool = False  # the source's own node holds a standby of this name
@@ -51,8 +53,9 @@ class StandbyProgress:
         """A pass is complete."""
         self.due_ms, self.failures, self.error, self.needs_restart = due_ms, 0, "", False
 
-    def note_failure(self, error: str, now_ms: int) -> None:
+    def note_failure(self, error: str, now_ms: int, *, is_disk_full: bool = False) -> None:
         """A pass has failed."""
+        self.is_disk_full = is_disk_full
         self.due_ms = now_ms + doubled(RETRY_MS, RETRY_MS_MAX, self.failures)
         self.failures += 1
         if self.failures <= FAILURES_SHOWN or now_ms - self.error_since_ms >= FAULT_KEPT_MS:
@@ -67,7 +70,9 @@ class StandbyProgress:
         equal_at_ns = stored.equal_at_ns if self.equal_at_ns is None else self.equal_at_ns
         is_known = self.equal_at_ns is not None and equal_at_ns > 0
         lag_ns = now_ns - (equal_at_ns if is_known else self.watched_since_ns)
-        is_late = lag_ns > late_after_ns(interval_ns) or (stored.is_late and not is_known)
+        is_stuck = is_known and self.is_disk_full and self.failures >= FAILURES_SHOWN  # waiting will not help
+        has_advanced = is_known and equal_at_ns != stored.equal_at_ns
+        is_late = lag_ns > late_after_ns(interval_ns) or is_stuck or (stored.is_late and not has_advanced)
         is_shown = is_late or (not equal_at_ns and (bool(pause) or self.failures >= FAILURES_SHOWN))
         state = replace(stored, is_late=is_late, fault=(pause or self.error) if is_shown else "")
         if self.lack_of_room is not None:

@@ -1,6 +1,7 @@
 """Finds the volumes that have a standby, in sets that are snapshotted and switched together. Pure."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from covey import limits
@@ -10,11 +11,11 @@ from covey.model.cluster_images import image_reference
 from covey.model.names import node_name
 from covey.model.objects import Binding, Node, Revision, Service, Task, Volume
 from covey.model.specs import ContainerSpec, ServiceSpec
-from covey.model.standbys import covered_mounts, is_complete
+from covey.model.standbys import covered_mounts, is_complete, standby_node
 from covey.model.states import NodeState, OperationKind, VolumeFault, VolumeState
 from covey.model.updates.stable_revision import current_revision, stable_revision
 from covey.model.volume_moves import move_operation
-from manager.control.volumes.users import BoundSlot, bound_slots, own_slots
+from manager.control.volumes.users import BoundSlot, bound_slots, mounting_tasks, own_slots
 from manager.scheduler.sidecars import sidecar_services
 from manager.store.view import BY_BOUND, BY_NAME, BY_SERVICE, BY_STANDBY, BY_VOLUME, View
 from manager.volumes.homes import Indexed
@@ -24,13 +25,16 @@ from manager.volumes.standby_records import with_standbys
 class StandbySet(NamedTuple):
     """The covered volumes of one node that slots connect, and all those slots.
 
-    `split` names a service that has covered volumes on other nodes, too.
+    `split` names a service that has covered volumes on other nodes, too. A set `is_ending` if its services were removed.
+    It has no slots then, and a pass `is_last` if it begins after their tasks have ended.
     """
 
     sources: Sequence[Volume]
     slots: Sequence[BoundSlot]
     interval_ns: int
     split: str
+    is_ending: bool = False
+    is_last: bool = False
 
     @property
     def source_node_id(self) -> str:
@@ -93,7 +97,21 @@ def find_sets(view: View) -> list[StandbySet]:
         sources = sorted((covered[id] for id in reached & covered.keys()), key=lambda each: each.name)
         name = next((split[each.id] for each in sources if each.id in split), "")
         sets.append(StandbySet(sources, users, min(intervals[each.id] for each in sources), name))
-    return sets
+    return [*sets, *_ending_sets(view, covered.keys())]
+
+
+def _ending_sets(view: View, covered: Collection[str]) -> Iterator[StandbySet]:
+    """Group the complete standbys that removed services have left by their two nodes, so that they are of one moment."""
+    left = defaultdict[tuple[str, str], list[Volume]](list)
+    for each in (e for e in with_standbys(view) if is_complete(e) and e.id not in covered):
+        if not all(view.find(Service, BY_NAME, name) for name in _users(view, each.id)):
+            left[each.home, standby_node(each)].append(each)
+    for _, sources in sorted(left.items()):
+        sources.sort(key=lambda each: each.name)
+        running = (e.task for source in sources for e in mounting_tasks(view, source) if e.may_run)
+        services = (view.get(Service, each.service_id) for each in running)
+        is_last = not any(each is None or each.pending_delete for each in services)
+        yield StandbySet(sources, (), limits.standby_interval_ns, "", is_ending=True, is_last=is_last)
 
 
 def _endangered(view: View) -> Iterator[Volume]:

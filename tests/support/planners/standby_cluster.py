@@ -62,7 +62,10 @@ class _Leader:
 
     async def call(self, request: NodeCallRequest) -> NodeCallResponse:
         self._note(request.WhichOneof("kind"))
-        return self._cluster.nodes[request.node_id].answer(request)
+        try:
+            return self._cluster.nodes[request.node_id].answer(request)
+        except ResourceExhausted as error:
+            raise DiskFull(str(error), request.node_id) from error
 
     async def transfer(self, volume: pb.SnapshotVolume, from_node_id: str, to_node_id: str) -> None:
         self._note("difference" if volume.parent_id else "whole")
@@ -213,6 +216,12 @@ class StandbyCluster(MovingCluster):
             for chore in list(self.chores.due()):
                 _finish(chore.run())
         _finish(self.chores.plan())
+
+    def plan_and_send(self) -> None:
+        """Run the chores once, while no task changes."""
+        _finish(self.chores.plan())
+        for chore in list(self.chores.due()):
+            _finish(chore.run())
 
     def pass_now(self) -> None:
         """Make the pass of a move."""

@@ -54,9 +54,13 @@ def test_the_error_of_a_snapshot_is_not_shown_while_the_next_one_is_sent(cluster
     cluster.keep(12)
     assert cluster.status().fault
     source.is_full, commit = False, cluster.nodes[cluster.keeper]._commit_standbys
-    cluster.nodes[cluster.keeper]._commit_standbys = lambda request: (
-        shown.append(cluster.status().fault) or commit(request)
-    )
+
+    def plan_and_commit(request):
+        cluster.write(lambda draft: cluster.chores.planner.plan(draft, cluster.now_ms, cluster.now_ns()))
+        shown.append(cluster.status().fault)
+        return commit(request)
+
+    cluster.nodes[cluster.keeper]._commit_standbys = plan_and_commit
     cluster.keep(40)
     assert set(shown) == {""}
 

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.errors import Corrupt, FailedPrecondition, InvalidArgument, ResourceExhausted, Unavailable
+from covey.errors import Corrupt, FailedPrecondition, InvalidArgument, Unavailable
 from covey.model.data_reports import left_data
 from covey.model.nodes.conditions import EFFECT_EXCLUDE
 from covey.model.objects import NodeCondition
@@ -135,7 +135,7 @@ def test_a_move_learns_why_not_even_a_whole_copy_can_be_received() -> None:
 def test_a_late_standby_is_a_problem_also_under_a_new_leader_until_it_has_caught_up() -> None:
     cluster = StandbyCluster()
     cluster.add()
-    cluster.errors["take_snapshot"] = ResourceExhausted("the disk is full")
+    cluster.errors["take_snapshot"] = Unavailable("the disk is broken")
     cluster.keep(50)
     assert troubles(cluster) == []
     cluster.keep(20)
@@ -143,7 +143,7 @@ def test_a_late_standby_is_a_problem_also_under_a_new_leader_until_it_has_caught
     cluster.keep(2)
     (text,) = troubles(cluster)
     assert text.startswith("standby-late")
-    assert text.endswith("the disk is full")
+    assert text.endswith("the disk is broken")
     families = {each.name: each for each in manager_families(ManagerFacts(standbys=cluster.statuses()))}
     assert list(families["covey_standby_lag_seconds"].values.values()) == [pytest.approx(75, abs=5)]
     assert list(families["covey_standby_up_to_date"].values.values()) == [0]
@@ -239,7 +239,7 @@ def test_new_volumes_begin_on_a_node_with_btrfs(plain: str, first: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("lost", "remedy"), [("c", "no other copy is known"), ("b", "gets the standby within 10m")]
+    ("lost", "remedy"), [("c", "no other copy is known"), ("b", "gets the standby as soon as one fits")]
 )
 def test_a_loss_before_the_first_copy_is_complete_has_a_remedy(lost: str, remedy: str) -> None:
     cluster = StandbyCluster("bc")
