@@ -5,6 +5,7 @@ python -m tests.sim --many COUNT [FIRST] [PROFILE]        # many seeds, on all c
 """
 
 import logging
+import multiprocessing
 import os
 import signal
 import sys
@@ -83,7 +84,8 @@ def _prepare_worker() -> None:
 def run_parallel(count: int, first: int, profile: str) -> int:
     """Run seeds on all cores, print progress, and return the number of failures."""
     began, done, failures = time.monotonic(), 0, list[str]()
-    with ProcessPoolExecutor(len(os.sched_getaffinity(0)), initializer=_prepare_worker) as pool:
+    forking = multiprocessing.get_context("fork")  # other workers cannot import a package's `__main__`
+    with ProcessPoolExecutor(len(os.sched_getaffinity(0)), forking, _prepare_worker) as pool:
         runs = [
             pool.submit(run_seeds, start, min(_BATCH, first + count - start), profile)
             for start in range(first, first + count, _BATCH)

@@ -8,7 +8,8 @@
   here too: managers do not learn that a task completed on a partitioned node.
 * A task gets the versions of secrets that its revision pins, or newer ones if those were revoked.
 * A task that serves connections gets no stop signal until its agent is told that it is withdrawn, or
-  `withdrawal_wait_ms` have passed, or its volume is superseded. No agent is told so while a ready node still routes to the task.
+  `withdrawal_wait_ms` have passed, or its volume is superseded. No agent is told so while a ready node still
+  routes to the task.
 """
 
 from collections import defaultdict
