@@ -16,7 +16,7 @@ from covey.model.placement.sidecars import manages_network
 from covey.model.stacks import stack_of
 from covey.model.states import HealthState, TaskState, UnhealthyAction
 
-from .assignment_cache import REDACTED, AssignmentCache
+from .assignment_cache import REDACTED, AssignmentCache, host_mode_allow_list
 from .container import JoinedContainer, build_container, uses_host_network
 from .container_files import NodeFacts, build_resolver, own_addresses, with_own_names
 from .events import (
@@ -27,6 +27,7 @@ from .events import (
     DetachNetwork,
     DrainConnections,
     FetchFiles,
+    LimitPorts,
     PullImage,
     RemoveContainer,
     RestoreNetworks,
@@ -216,6 +217,16 @@ class ActionBuilder:
         drains = record.goal >= Goal.STOP and record.drain.drain_time_ms
         record.allow_from, record.closed = sandbox.allow_from, sandbox.closed
         return dataclasses.replace(sandbox, host_ports=()) if drains else sandbox
+
+    def port_limits(self, record: TaskRecord) -> Iterator[LimitPorts]:
+        """Tell the networks if who may connect has changed. While it is being attached, that has to wait."""
+        revision = self.assignments.revisions.get(record.task.revision_id)
+        if revision is None or not record.network_exists or record.action is ActionKind.ATTACH:
+            return
+        wanted = host_mode_allow_list(revision), record.task.unloaded
+        if wanted != (record.allow_from, record.closed):
+            record.allow_from, record.closed = wanted
+            yield LimitPorts(record.task.id, *wanted)
 
     def resolver_updates(self) -> Iterator[UpdateResolver]:
         """Give the node's name servers to the containers that use them."""

@@ -22,7 +22,7 @@ from covey.model.states import HealthState, TaskState
 from covey.statemachine import StateMachine, Tick
 
 from .action_builder import ActionBuilder, awaits_credentials
-from .assignment_cache import AssignmentCache, host_mode_allow_list
+from .assignment_cache import AssignmentCache
 from .concurrency_limits import ConcurrencyLimits
 from .container_files import NodeFacts
 from .events import (
@@ -37,7 +37,6 @@ from .events import (
     Event,
     FailureKind,
     ForgetStatus,
-    LimitPorts,
     MonitorEnded,
     NetworkAssigned,
     NetworkReady,
@@ -225,16 +224,6 @@ class NodeTasks:
         if node.upstreams != old.upstreams:
             self._effects += self._builder.resolver_updates()
 
-    def _follow_allow_list(self, record: TaskRecord) -> None:
-        """Tell the networks if who may connect has changed. While it is being attached, that has to wait."""
-        revision = self.assignments.revisions.get(record.task.revision_id)
-        if revision is None or not record.network_exists or record.action is ActionKind.ATTACH:
-            return
-        wanted = host_mode_allow_list(revision), record.task.unloaded
-        if wanted != (record.allow_from, record.closed):
-            record.allow_from, record.closed = wanted
-            self._effects.append(LimitPorts(record.task.id, *wanted))
-
     def _apply_assignments(self, message: Assignments) -> None:
         for record in self.records.values():
             record.last_revision = self.revision_of(record)
@@ -247,8 +236,11 @@ class NodeTasks:
         self._effects += [
             NetworkAssigned(row.value) for row in changed_rows if isinstance(row.value, Network)
         ]
-        if message.changed.volumes or message.removed_volumes or message.full:
-            self._cut_drains_short()
+        for record in list(self.records.values()):
+            record.drain.is_superseded = record.has_old_files(self.assignments.told)
+            if record.drain.is_superseded and record.goal >= Goal.STOP:
+                self._cancel(record, ActionKind.DRAIN)
+                self._advance(record)
         self._remove_tasks([id for id in self.records if id not in self.assignments.tasks])
         for record in [each for each in self.records.values() if may_be_changed_by(each, message)]:
             record.outdated = True
@@ -256,18 +248,10 @@ class NodeTasks:
         for task in message.changed.tasks:
             self._take_task(task)
         for record in self.records.values() if message.changed.revisions else ():
-            self._follow_allow_list(record)
+            self._effects += self._builder.port_limits(record)
             self._ports.watch(record, self.assignments, self.now_ms)
         if message.full:
             self._report_what_managers_missed()
-
-    def _cut_drains_short(self) -> None:
-        """Have the tasks whose volumes are superseded stop without waiting for their clients."""
-        for record in list(self.records.values()):
-            record.drain.is_superseded = record.has_old_files(self.assignments.told)
-            if record.drain.is_superseded and record.goal >= Goal.STOP:
-                self._cancel(record, ActionKind.DRAIN)
-                self._advance(record)
 
     def _report_what_managers_missed(self) -> None:
         """Report the tasks that are further than the managers know."""
@@ -290,7 +274,7 @@ class NodeTasks:
             self._add_task(task)
             return
         record.task = task
-        self._follow_allow_list(record)
+        self._effects += self._builder.port_limits(record)
         self.checks.follow_load(task, self.now_ms)
         record.drain.update(self.assignments, task)
         if record.goal is Goal.REMOVE:
@@ -461,7 +445,7 @@ class NodeTasks:
                 self._reach(record, START_STAGES[event.kind])
             if event.kind in (ActionKind.ATTACH, ActionKind.UPDATE):
                 self._effects.append(SaveRow("local", record.task.id, record.saved_state))
-                self._follow_allow_list(record)
+                self._effects += self._builder.port_limits(record)
             elif event.kind is ActionKind.START:
                 self._watch(record)
         self._advance(record)
