@@ -66,8 +66,8 @@ async def print_tasks(
             {
                 "id": task.id.startswith,
                 "name": show.task_name(task, service_names).startswith,
-                "node": lambda name, task=task: name in (task.node_id, node_names.get(task.node_id)),  # type: ignore[misc]
-                "desired-state": lambda state, task=task: state == enum_text(task.desired_state),  # type: ignore[misc]
+                "node": lambda name, task=task: name in (task.node_id, node_names.get(task.node_id)),
+                "desired-state": lambda state, task=task: state == enum_text(task.desired_state),
             },
         )
     ]

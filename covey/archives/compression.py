@@ -39,7 +39,7 @@ class _Zstd:
         if sys.version_info >= (3, 14):  # here, because few archives need it
             from compression import zstd
         else:
-            from backports import zstd
+            from backports import zstd  # pyright: ignore[reportMissingImports]  only older Pythons get it
         self._frame, self._error = zstd.ZstdDecompressor(), zstd.ZstdError
 
     @property

@@ -95,7 +95,8 @@ def _build(job: BuildJob) -> str:
 def _without_files(job: BuildJob, work: Path) -> Build:
     options = job.options
     hidden = hidden_arguments(options.arguments, os.environ)
-    flags = options.flags | {
+    flags: dict[str, bool | str | tuple[str, ...]] = {
+        **options.flags,
         "build_arg": tuple(k if k in hidden else f"{k}={v}" for k, v in options.arguments.items()),
         "cgroup_manager": "cgroupfs",  # systemd would put steps into a scope outside the limits
         "cgroup_parent": BuildCgroup(job.config).of_steps,

@@ -40,7 +40,7 @@ class Reason(NamedTuple):
     remedy: str = ""
 
 
-class Filter(Protocol):
+class Filter(Hashable, Protocol):
     """One reason for which a node cannot take a task."""
 
     name: str

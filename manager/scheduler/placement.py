@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
+from numpy.typing import NDArray
 
 from covey.model.objects import Node, Service
 from covey.model.placement.placement_rules import describe_rules
@@ -195,7 +196,8 @@ class Placer:
         for node_id, at_ms in last_failure_ms.items():
             if (info := self._nodes.nodes.get(node_id)) is not None:
                 failed_ms[info.index] = at_ms
-        return indexes[np.argsort(failed_ms[indexes], kind="stable")]
+        order: NDArray[np.intp] = np.argsort(failed_ms[indexes], kind="stable")
+        return indexes[order]
 
 
 def describe_choice(group: TaskGroup, feasible: int, nodes: int) -> str:

@@ -276,8 +276,8 @@ def test_supported_pythons_are_the_same_everywhere() -> None:
     versions = [each.rpartition(" ")[2] for each in classifiers if ":: Python :: 3." in each]
     oldest, newest = versions[0], versions[-1]
     assert settings["project"]["requires-python"] == f">={oldest}"
-    assert settings["tool"]["mypy"]["python_version"] == oldest
-    assert settings["tool"]["basedpyright"]["pythonVersion"] == newest
+    assert settings["tool"]["mypy"]["python_version"] == newest
+    assert settings["tool"]["basedpyright"]["pythonVersion"] == oldest
     assert f"Python {oldest} to {newest}" in (ROOT / "docs/reference/package.md").read_text()
     setup = (ROOT / "deploy/setup.sh").read_text()
     assert (ROOT / ".python-version").read_text() == f"{newest}\n", "setup.sh tries that first"
