@@ -8,7 +8,6 @@ from typing import NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
-from numpy.typing import NDArray
 
 from covey.model.objects import Node, Service
 from covey.model.placement.placement_rules import describe_rules
