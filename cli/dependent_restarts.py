@@ -12,7 +12,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.rewinds import RewindClient
 from covey.errors import CoveyError
-from covey.io.waiting import Poll
+from covey.io.waiting import Poll, all_of
 from covey.model.names import listed
 from covey.model.objects import DataRewind, Dependent
 from covey.model.rewinds import RewindStatus
@@ -121,7 +121,7 @@ class DependentRestarts:
             outcomes = {each.service: each.rewind.dependents for each in ended}
             restarted = {e: None for some in outcomes.values() for e in some if not e.obstacle}
             print_notes(filter(None, [restarting_text(outcomes)]))
-            are_up = [await _comes_up(cluster, each) for each in restarted if self._waits]
+            are_up = await all_of([_comes_up(cluster, each) for each in restarted if self._waits])
             print_notes(filter(None, [left_alone_text(outcomes, mere_neighbours(ended))]))
             return all(are_up) and not late
 

@@ -84,6 +84,8 @@ def _choosing_in_group(group: click.Group) -> click.Group:
 
 def _choose(ctx: click.Context) -> None:
     name = _command_name(ctx)
+    if name == "cluster recover" and ctx.params["login"]:  # the listed hosts are the lost ones
+        return
     if name in ON_ONE_HOST:
         require_one_host(f"`covey {name}` acts on the host itself", is_local=name in _ON_THIS_MACHINE)
     if WITHOUT_MANAGER.isdisjoint((name, name.partition(" ")[0])):

@@ -60,6 +60,12 @@ CLUSTER_RESTORE: Headings = {
     **_ETCD,
     OTHER_OPTIONS: "data-path-addr",
 }
+CLUSTER_RECOVER: Headings = {
+    COMMON: "to old-server-gone advertise-addr",
+    "With --to": "package btrfs timeout",
+    **_ETCD,
+    OTHER_OPTIONS: "data-path-addr",
+}
 CLUSTER_UPDATE: Headings = {
     COMMON: "backup volume-backup notify* risky-changes",
     "Tasks and nodes": "data-wait rebalance-after image-checks task-history-limit dispatcher-heartbeat",

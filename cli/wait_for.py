@@ -10,11 +10,13 @@ from covey import limits
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.views import Progress, ServiceDetail
-from covey.errors import FailedPrecondition
+from covey.errors import FailedPrecondition, Refused
+from covey.io.waiting import all_of
+from covey.model.names import listed
 from covey.model.updates.lingering import linger_of
 from covey.wording.tasks import wanted_completions
 
-from .app import INTERRUPTED, SomeFailedError, run
+from .app import INTERRUPTED, SomeFailedError, print_error, run
 from .show.service_convergence import ConvergeGoal
 
 
@@ -67,6 +69,42 @@ def wait_for(host: Host, services: Sequence[WaitTarget], quiet: bool) -> None:
                 echo(f"verify: {_reached(moment.detail)}")
             left.remove(service)
 
+    _run_waiting(work, left)
+
+
+def wait_side_by_side(host: Host, services: Sequence[WaitTarget]) -> None:
+    """Wait for all services at once, also after one has failed. Ctrl-C ends only the waiting, and prints that."""
+    left = list(services)
+
+    async def work() -> None:
+        if await failures_among(host, services, left.remove):
+            raise SomeFailedError
+
+    _run_waiting(work, left)
+
+
+async def failures_among(
+    host: Host, services: Sequence[WaitTarget], on_end: Callable[[WaitTarget], None] = lambda _: None
+) -> dict[str, str]:
+    """Wait for all services at once, and print a line as each ends. Returns the errors, by the names of services."""
+    failures = dict[str, str]()
+
+    async def wait(cluster: ClusterClient, service: WaitTarget) -> None:
+        try:
+            echo(f"verify: {_reached((await _converge_and_judge(cluster, service, True)).detail)}")
+        except Refused as error:
+            failures[service.name] = str(error)
+            print_error(f"{service.name}: {error}")
+        on_end(service)
+
+    if services:
+        echo(f"Waiting for {listed([each.name for each in services])}")
+        async with connect(host) as cluster:
+            await all_of([wait(cluster, each) for each in services])
+    return failures
+
+
+def _run_waiting(work: Callable[[], Awaitable[None]], left: Sequence[WaitTarget]) -> None:
     try:
         run(work)
     except KeyboardInterrupt:

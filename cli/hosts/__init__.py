@@ -3,6 +3,7 @@
 * `package_file` reads a Debian package of Covey, without dpkg.
 * `package_supply` finds the package for each host, and `host_build` has a host build one.
 * `remote_host` looks at a host, checks that a package fits it, and installs one.
+* `installation` has a host that is to become a node run Covey.
 * `volume_disk` puts the volumes of a new host on Btrfs.
 * `node_logins` finds out which node each login leads to.
 * `node_return` waits until a node is ready, and unlocks it.

@@ -1,4 +1,7 @@
-"""The options that `covey node add`, `cluster upgrade` and `cluster patch` share."""
+"""The options that `covey node add`, `cluster recover`, `cluster upgrade` and `cluster patch` share."""
+
+from collections.abc import Callable
+from typing import Any, TypeVar
 
 import click
 
@@ -8,8 +11,11 @@ from covey import limits
 from covey.errors import InvalidArgument
 from covey.model.quantity import duration_ns
 
+from . import volume_disk
 from .package_file import read_package
 from .remote_host import parse_login
+
+F = TypeVar("F", bound=Callable[..., Any])
 
 LOGIN = ParsedType("login", parse_login)
 
@@ -50,11 +56,21 @@ package_option = click.option(
     help="Install this Debian package, as `make deb` builds it. If there are several, a host gets the first compatible "
     "one. [default: a host builds the version of this command]",
 )
-return_timeout = click.option(
-    "--timeout",
-    "timeout_ns",
-    type=TIMEOUT,
-    default=f"{limits.host_return_timeout_s:g}s",
-    show_default=True,
-    help="How long a host may take to be ready after the installation.",
+btrfs_option = click.option(
+    "--btrfs",
+    "btrfs_bytes",
+    type=ParsedType("size", volume_disk.file_size),
+    help="Keep the host's volumes on Btrfs, as standby copies need: make a file of this size, such as 50g, and "
+    "mount it by /etc/fstab. The host must have no volumes yet.",
 )
+
+
+def timeout_option(help_text: str) -> Callable[[F], F]:
+    """Add `--timeout`."""
+    default = f"{limits.host_return_timeout_s:g}s"
+    return click.option(
+        "--timeout", "timeout_ns", type=TIMEOUT, default=default, show_default=True, help=help_text
+    )
+
+
+return_timeout = timeout_option("How long a host may take to be ready after the installation.")

@@ -5,11 +5,13 @@ Only `outlast` swallows the cancellation of its caller.
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, TypeVar
 
 from covey.statemachine.backoff import Backoff
+
+T = TypeVar("T")
 
 _ALIGNED_S_MAX = 5.0  # a longer period is shortened by at most this much
 _EARLY_S = 1e-6  # a timer may end this much before its time
@@ -127,6 +129,15 @@ async def cancel_and_wait(*tasks: asyncio.Future[Any] | None, reraise: bool = Fa
     for task in present:
         if reraise and not task.cancelled():
             task.result()
+
+
+async def all_of(work: Sequence[Awaitable[T]]) -> list[T]:
+    """Return the results of work that runs side by side. An error or a cancellation ends all of it first."""
+    tasks = [asyncio.ensure_future(each) for each in work]
+    try:
+        return list(await asyncio.gather(*tasks))
+    finally:
+        await cancel_and_wait(*tasks)
 
 
 async def outlast(task: asyncio.Future[Any]) -> None:

@@ -15,16 +15,17 @@ from cli.cluster_options import (
     settings_options,
 )
 from cli.hosts import volume_disk
+from cli.hosts.installation import install_covey, refuse_other_cluster
 from cli.hosts.login_address import nat_notes, preferred_address
 from cli.hosts.node_return import wait_until_back
-from cli.hosts.options import LOGIN, PackageCommand, package_option, return_timeout
+from cli.hosts.options import LOGIN, PackageCommand, btrfs_option, package_option, return_timeout
 from cli.hosts.package_file import PackageFile, is_newer
 from cli.hosts.package_supply import PackageSupply, package_supply
 from cli.hosts.remote_host import RemoteHost
 from cli.hosts.tunnel_check import check_and_activate, mark_unchecked
 from cli.hosts.upgrade_levels import check_new_host
 from cli.interrupts import sigterm_interrupts
-from cli.options import EnumChoice, ParsedType, example, given_options
+from cli.options import EnumChoice, example, given_options
 from covey.client.cluster import connect
 from covey.client.daemon import DaemonInfo, connect_daemon
 from covey.client.host import Host
@@ -60,13 +61,7 @@ _OF_ANY_NODE = {"advertise_address", "listen_address", "data_address", "availabi
 @listen
 @data_path
 @availability
-@click.option(
-    "--btrfs",
-    "btrfs_bytes",
-    type=ParsedType("size", volume_disk.file_size),
-    help="Keep the host's volumes on Btrfs, as standby copies need: make a file of this size, such as 50g, and "
-    "mount it by /etc/fstab. The host must have no volumes yet.",
-)
+@btrfs_option
 @return_timeout
 @click.option(
     "--init",
@@ -127,8 +122,8 @@ async def _create(
         await _warn_of_unused(remote.host, remote, info, options)
         await _refuse_differences(remote, info, supply.version, btrfs_bytes)
         return
-    _refuse_other_cluster(remote, info, "")
-    info = await _install(remote, supply, [], btrfs_bytes, "")
+    refuse_other_cluster(remote, info, "")
+    info = await install_covey(remote, supply, [], btrfs_bytes, "")
     async with connect_daemon(remote.host) as daemon:
         preferred = preferred_address(remote, encrypt_networks=not options["plain_networks"])
         made = await daemon.init(preferred_address=preferred, **options)
@@ -162,13 +157,13 @@ async def _join(
         raise FailedPrecondition(manager.join_refusal)
     remote = await RemoteHost.inspect(login)
     info = await remote.info() if remote.is_active else DaemonInfo()
-    _refuse_other_cluster(remote, info, manager.cluster_id)
+    refuse_other_cluster(remote, info, manager.cluster_id)
     if not info.cluster_id:
         check_new_host(remote.hostname, supply.version, manager.version)
         _warn_of_other_version(remote, manager, supply.version)
         supply.use_cluster(host, manager.cluster_id)
         builders = await _called_manager(host, manager) if supply.builds else []
-        info = await _install(remote, supply, builders, btrfs_bytes, manager.cluster_id)
+        info = await install_covey(remote, supply, builders, btrfs_bytes, manager.cluster_id)
     async with connect(host) as cluster:  # only now: another command may have added the host meanwhile
         nodes = await cluster.nodes()
     if info.cluster_id:
@@ -275,33 +270,6 @@ async def _warn_of_unused(host: Host, remote: RemoteHost, info: DaemonInfo, opti
         )
 
 
-async def _install(
-    remote: RemoteHost,
-    supply: PackageSupply,
-    managers: Sequence[RemoteHost],
-    btrfs_bytes: int | None,
-    cluster_id: str,
-) -> DaemonInfo:
-    """Have the coveyd of a package run on the host, and return what it says."""
-    if remote.unit_command and not remote.runs_from_package:
-        raise FailedPrecondition(
-            f"{remote.login} has a coveyd that is not from the package; run `covey init` or `covey join` there, or "
-            "remove /etc/systemd/system/coveyd.service first"
-        )
-    await supply.check(remote)
-    if btrfs_bytes and not remote.stored_cluster_id:
-        await volume_disk.check_room(remote, btrfs_bytes)
-    package = await supply.package_for(remote, managers)
-    if not remote.has(package):
-        echo(f"Installing Covey {package.covey_version} on {remote.hostname} ({remote.system})")
-    await remote.bring_up(package)
-    info = await remote.info()
-    _refuse_other_cluster(remote, info, cluster_id)  # its state may be in an unusual directory
-    if btrfs_bytes and not info.cluster_id:
-        echo(await volume_disk.provide(remote, btrfs_bytes))
-    return info
-
-
 async def _refuse_differences(
     remote: RemoteHost, info: DaemonInfo, version: str, btrfs_bytes: int | None
 ) -> None:
@@ -312,17 +280,6 @@ async def _refuse_differences(
         )
     if btrfs_bytes:
         await volume_disk.require_btrfs(remote)
-
-
-def _refuse_other_cluster(remote: RemoteHost, info: DaemonInfo, cluster_id: str) -> None:
-    found = info.cluster_id or ("" if info.version else remote.stored_cluster_id)
-    if found and found != cluster_id:
-        remedy = (
-            f"to take it out of that one, run `covey -H {remote.login} leave`"
-            if info.version
-            else "its coveyd is not running; start it and run `covey leave` there, or move /var/lib/covey away"
-        )
-        raise FailedPrecondition(f"{remote.login} is a node of another cluster ({found}); {remedy}")
 
 
 def _refuse_other_membership(
