@@ -22,7 +22,7 @@ _FAILED = "its restore has failed; correct the cause above, and run this command
 
 
 @dataclass(frozen=True)
-class Outcome:
+class RecoveryOutcome:
     """The cluster on its new `node`. `restored_ns` has the moment of each restored slot's data.
 
     `left` are the plans as they are after the restores, of which those of some slots have `failed`. `not_running` names
@@ -113,6 +113,8 @@ class Outcome:
         yield from (each.skipped for each in notes)
         if name not in self._lacking and (others := self._held_by(name)):
             yield f"it depends on {listed(others)}, whose data is missing"
+        if detail.service.stopped and not detail.stable.spec.one_off:
+            yield f"it is stopped; to start it: covey service start {name}"
         if name in self.not_running:
             yield f"it does not run; see above, and `covey service why {name}`"
         if not self.cluster.is_paused:

@@ -39,14 +39,14 @@ from covey.model.states import FileKind, NodeState
 
 from . import new_server
 from .new_server import RecoveryRecord
-from .outcome import Outcome, silent_nodes_text
+from .outcome import RecoveryOutcome, silent_nodes_text
 from .pause import confirms_loss, end_pause
 from .steps import carry_out
 from .switches import services_of
 
 
 @dataclass(slots=True)
-class Replacement:
+class ServerReplacement:
     """One run of the command. `backup` names the state, if it is not the newest. `user` is as in `Host`."""
 
     login: RemoteAddress
@@ -213,11 +213,11 @@ class Replacement:
             run(lambda: self._keep(replace(self._record, restored_ns=restored_ns)))
         return failed
 
-    async def _outcome(self, failed: Sequence[str]) -> Outcome:
+    async def _outcome(self, failed: Sequence[str]) -> RecoveryOutcome:
         """Wait for the services that can run, and gather what the table needs."""
         left = [await self._plan(id) for id in self._record.old_nodes]
         async with connect(self._host) as cluster:
-            outcome = Outcome(
+            outcome = RecoveryOutcome(
                 await cluster.cluster(),
                 await cluster.get_node(self._record.node_id),
                 await cluster.services(),

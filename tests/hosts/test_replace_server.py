@@ -1,6 +1,7 @@
 """The README's only server is lost after a restore and further writes, twice. The tests go in their order.
 
-h2 replaces it in a run that is killed in each phase. h3 replaces h2, from h5, a user's machine without restic.
+The blog's files are saved, and a PostgreSQL beside it is dumped. h2 replaces the server in a run that is killed in each
+phase. h3 replaces h2, from h5, a user's machine without restic.
 """
 
 import re
@@ -11,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.apps import images
 from tests.apps.blog import Blog
 from tests.month.host_cluster import HostCluster
 from tests.support.commands.pages import ROOT
@@ -18,8 +20,10 @@ from tests.support.hosts.readme_cluster import certificate_authority
 from tests.support.hosts.systemd_hosts import Host, Hosts
 from tests.support.hosts.workstation import GIT_URL, use_index, workstation
 
-pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.root, pytest.mark.timeout(3600)]
 SITE = "blog.one.test"
+SERVICES = ("blog_db", "blog_web", "orders")
+ORDERS_PER_POST = 10_000
 RECORD = "/var/lib/covey/recovery.json"
 
 
@@ -50,7 +54,27 @@ def blog(hosts: Hosts, cluster: HostCluster, tmp_path_factory: pytest.TempPathFa
         made.covey("stack", "deploy", "-c", "blog.yml", "blog")
         cluster.until("the first answer by HTTPS", lambda: made.request("/wp-admin/install.php"))
         made.install()
+        images.load(cluster, "postgres:17", images.STAND_INS["postgres:17"]())
+        hosts.outside.run("""
+            covey service create --name orders --mount source=orders,target=/var/lib/postgresql/data \\
+                --secret db-password --env POSTGRES_PASSWORD_FILE=/run/secrets/db-password --stop-signal SIGINT \\
+                --health-cmd 'pg_isready -h 127.0.0.1 -U postgres' --health-interval 1s --health-start-period 5m \\
+                --constraint node.labels.disk==large postgres:17
+        """)
+        query(made, "CREATE TABLE orders (n int)")
         yield made
+
+
+def query(blog: Blog, statement: str) -> str:
+    return blog.dev.covey("exec", "orders", "psql", "-U", "postgres", "-Atc", statement).strip()
+
+
+def check(blog: Blog) -> None:
+    blog.dev.until("the blog", lambda: blog.request("/"))
+    blog.check_data()
+    rows = int(query(blog, "SELECT count(*) FROM orders"))
+    print(f"{rows} of {len(blog.posts) * ORDERS_PER_POST} orders are there")
+    assert rows == len(blog.posts) * ORDERS_PER_POST
 
 
 def write(blog: Blog, posts: int) -> None:
@@ -58,13 +82,14 @@ def write(blog: Blog, posts: int) -> None:
     for _ in range(posts):
         blog.post()
     blog.upload()
+    query(blog, f"INSERT INTO orders SELECT generate_series(1, {posts * ORDERS_PER_POST})")
 
 
 def lose(hosts: Hosts, cluster: HostCluster, blog: Blog, successor: Host) -> None:
     """The saved state is older than the newest backups of the services."""
     blog.covey("backup", "run", "--cluster")
     write(blog, 15)
-    blog.covey("backup", "run", "blog_db", "blog_web")
+    blog.covey("backup", "run", *SERVICES)
     hosts.save_logs()
     hosts.cut(cluster.nodes[0].number)
     cluster.nodes = cluster.entries = [successor]
@@ -106,9 +131,12 @@ def test_a_drill_that_is_killed_in_each_phase_brings_back_all_rows(
     hosts: Hosts, cluster: HostCluster, blog: Blog, package: Path
 ) -> None:
     write(blog, 5)
-    blog.covey("backup", "run", "blog_db", "blog_web")
+    blog.covey("backup", "run", *SERVICES)
     blog.covey("service", "stop", "blog_db")
     blog.covey("backup", "restore", "--force", "blog_db")
+    blog.covey("service", "start", "blog_db")
+    blog.covey("service", "stop", "orders")
+    blog.covey("backup", "restore", "--force", "orders")
     lose(hosts, cluster, blog, hosts[2])
     command = to(hosts[2], package)
 
@@ -125,15 +153,12 @@ def test_a_drill_that_is_killed_in_each_phase_brings_back_all_rows(
     told = run(cluster, command)
 
     assert "stay paused" in told
-    assert {name: (data.endswith(" ago"), to_do) for name, (data, to_do) in rows_of(told).items()} == {
-        "blog_db": (True, "nothing"),
-        "blog_web": (True, "nothing"),
-    }
-    cluster.until("the blog", lambda: blog.request("/"))
-    blog.check_data()
+    assert {
+        name: (data.endswith(" ago"), to_do) for name, (data, to_do) in rows_of(told).items()
+    } == dict.fromkeys(SERVICES, (True, "nothing"))
+    check(blog)
     assert "covey cluster resume" in blog.covey("backup", "run", "blog_db", exit_code=1)
     assert cluster.covey("node", "ls", "--format={{.Hostname}}").split() == ["h2"]
-    assert '"disk": "large"' in cluster.covey("node", "inspect", "h2")
 
 
 def test_the_drill_becomes_the_server_and_is_then_refused(
@@ -156,8 +181,8 @@ def test_one_command_from_a_machine_without_restic(hosts: Hosts, cluster: HostCl
         command = f"covey cluster recover --to admin@{new.address} --old-server-gone restic.env"
         told = anna.run(f"export COVEY_HOST=ssh://root@{hosts[2].address}; {command} 2>&1", 1800)
     print(f"\n$ {command}\n{told}")
-    assert rows_of(told).keys() == {"blog_db", "blog_web"}
+    assert rows_of(told).keys() == set(SERVICES)
     assert "Warning" not in told
-    blog.check_data()
-    blog.covey("backup", "run", "blog_db", "blog_web")
+    check(blog)
+    blog.covey("backup", "run", *SERVICES)
     assert "roblem" not in blog.covey("cluster", "status")

@@ -19,7 +19,7 @@ from cli.hosts.options import LOGIN, PackageCommand, btrfs_option, package_optio
 from cli.hosts.package_supply import package_supply
 from cli.interrupts import sigterm_interrupts
 from cli.options import example, given_options
-from cli.recovery.replacement import Replacement, renew_secret
+from cli.recovery.replacement import ServerReplacement, renew_secret
 from cli.store_options import etcd_options, store_options
 from covey.backups.io.catalog import Catalog
 from covey.backups.io.restic import Restic
@@ -96,7 +96,7 @@ def recover(
             "--store needs files and servers of the host; run the command there, without --to"
         )
     with one_login_per_host(), sigterm_interrupts(), package_supply(own["packages"]) as supply:
-        Replacement(
+        ServerReplacement(
             login,
             destination,
             supply,
