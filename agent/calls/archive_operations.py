@@ -1,4 +1,10 @@
-"""Copies files from and to the containers of this node."""
+"""Copies files from and to the containers of this node.
+
+Modes, times, links, sparse files and `user.*` attributes are kept; owners, setuid bits and devices only with
+`--archive`. A task that has ended can be read while it is listed, but without its secrets and tmpfs mounts, and not
+its volumes with driver options or a subpath. Files that are mounted one by one, such as secrets and /etc/hosts,
+cannot be replaced.
+"""
 
 # shell: reads and writes files in threads
 

@@ -6,6 +6,11 @@ A reply is accepted only if it repeats the question.
 If a container repeats a query while it is being forwarded, both wait for the same reply (RFC 5452, section 5, demands
 that, too). This also stops loops: for example, a container's DNS server forwards to the node's server, which forwards
 back to the container.
+
+The next server is asked after `dns_upstream_timeout_ms`, or at once after SERVFAIL, REFUSED or an error. One that
+timed out is asked last for 30 s. Servers from `--dns` are asked from the container's network, and the node's from
+the node, so a local resolver such as 127.0.0.53 works. Names without a dot are forwarded too, unless the container
+has an `ndots` option of its own.
 """
 
 from collections import Counter

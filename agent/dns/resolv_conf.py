@@ -1,4 +1,8 @@
-"""Writes the resolv.conf of containers, and reads the node's. See resolv.conf(5)."""
+"""Writes the resolv.conf of containers, and reads the node's. See resolv.conf(5).
+
+`search` and `options` are the service's, or else the node's. `--dns-search .` means none. `ndots:0` is added unless
+the service has given that option.
+"""
 
 from ipaddress import ip_address
 

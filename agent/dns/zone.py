@@ -5,6 +5,12 @@ service has it as an alias, or a task as its hostname, whichever came first.
 
 To compute a zone with ten thousand rows takes a fifth of a second, and no query would be answered meanwhile. So this is
 done once. After that, a change of the table updates only the names of the changed rows.
+
+An alias wins over an equal hostname, and equal aliases or hostnames are shared. One with dots is not forwarded, and
+loses to another service's `SERVICE.NETWORK`. A task that has its service's name as its hostname does not take that
+name, but counts as active on its networks while no task of the service is healthy. Inside a single container, and
+inside the only replica of a service until it is active, the own name has the own address, as in Docker. The ingress
+network has no names.
 """
 
 from collections.abc import Iterable, Iterator

@@ -3,6 +3,8 @@
 `survey` reads the chains. A rule is asked for one packet at a time, and may not know: of a packet to a published port,
 nobody can say which client it is from. So a chain has a set of possible ends, and a packet counts as dropped only if it
 has no other.
+
+A firewall in which such a packet passes more than 500 rules is not judged.
 """
 
 from collections.abc import Callable, Iterable, Mapping

@@ -2,6 +2,9 @@
 
 A route's entry in the map of routes names its list and its login, so a route is never there without them. The two maps
 here only say whom those admit. Whatever they lack admits nobody.
+
+Each request is checked, so a newly blocked client keeps only the WebSockets and downloads that have begun. It still
+gets the route's certificate, and so its host name.
 """
 
 import ipaddress

@@ -3,6 +3,9 @@
 They come first. Later rules use the variable `txn.client`, never `src` or a header. It is an address: that of the
 connection, or if that is a trusted load balancer's, the last one in `X-Forwarded-For` that is not trusted. What stands
 before it there was written by the client.
+
+Only the last ten addresses of that header are looked at. The task gets them all in one line, with the balancer's
+own added. A trusted balancer's `X-Forwarded-Proto: https` prevents the redirect to HTTPS.
 """
 
 TRUSTED = "trusted.map"

@@ -3,6 +3,17 @@
 A route's entry in the map of routes has `OWNER|PAGE|LIST`. The last two are the page and the admitted clients of a
 maintenance. The same map has `@OWNER/PATH/` for each path with rules, so that rules change in one step with the routes.
 Lists are in the map of allow lists.
+
+* A rule's path is the one that clients send, on any host of the service, before `strip-prefix`. It covers whole
+  segments, in all their spellings (`paths`). The deny entries of all paths above a request apply to it.
+* A client may send the whole number of its rate limit at once. Its requests in the last period are estimated from
+  two fixed periods, and `Retry-After` is one period.
+* Refused requests and redirects to HTTPS do not count; wrong passwords do. Counts outlast a change of the number,
+  but not a new unit or a restart of the proxy.
+* A refused client that is still sending a body above `proxy_refused_body_bytes` may see a broken connection instead
+  of the answer.
+* A deny list with a rate limit adds about a tenth to the proxy's processor time, and rules for single paths up to a
+  fifth (`tests/integration/proxy/test_last_release.py`, on two busy cores).
 """
 
 from base64 import b64encode

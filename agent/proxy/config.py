@@ -1,6 +1,20 @@
 """HAProxy's configuration, for versions 2.6 to 3.0. Pure.
 
 It is the same for all clusters, but for the ports. Paths are relative to the proxy's directory.
+
+The first of these that fits a request decides its answer: TLS for a host without an HTTPS route (the handshake
+fails, and shows no certificate); an ACME challenge for a host that Covey validates by HTTP; `/covey-health`, if no
+route matches it; no route (404); an ambiguous path (400); the deny list and the allow list (403); HTTP for an HTTPS
+route (308); maintenance (503); the rate limit (429); the login (401, or 503 while the passwords are missing);
+`redirect` (308); no active task (503). An `http://` route also answers by HTTPS if another route gives its host a
+certificate.
+
+`/covey-health` answers 503 while the proxy lacks routes, keys or a login, or has refused a change of the routes. It
+ignores what may hit all nodes at once, such as a missing manager, task or certificate: a balancer would then take
+every site offline.
+
+By HTTP/2, a client may send 4 MiB of an upload before it must wait. While a task does not read an upload, the other
+requests of that connection wait too.
 """
 
 from hashlib import sha256

@@ -7,6 +7,16 @@ more. So one server that is behind an open route and a limited one could be led 
 Such a request is refused. On a host with limits, the proxy also looks up the most lenient *readings* of the path. Any
 other reading matches a route between theirs and that of the path as it is spelled. So a reading below a limited route is
 harmless only if the chosen route has the same limits, or if the spelled path and the reading agree on that route.
+
+With a login on `/admin` and none on `/`:
+
+* `/%61dmin`, `//admin` and `/x/../admin` ask for the login.
+* `/ADMIN`, `/admin;a`, `/admin%2Fx`, `/admin%20`, `/%2561dmin`, `//x/admin` and `/admin/../x` get 400. So does `..`
+  together with `%`, `;`, a backslash or `//`, unless the normalized path is below `/admin`.
+* `/administrator`, `/admin.json`, `/x/a%2Fb` and `/x/../y` get the open route.
+
+A path that needs more than eight rounds to resolve its `..` gets 400 on any host. With `strip-prefix`, the task
+gets the rest of the normalized path if the prefix was spelled in another way, or the path has `..`.
 """
 
 from collections import defaultdict

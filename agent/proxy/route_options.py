@@ -2,6 +2,16 @@
 
 The rules are the same for all routes. A route's values are a field of its entry in the map of routes, so they change in
 one step with it. They are only ever read as text.
+
+* `sticky` works through any node. Its cookie reveals no address, lasts until the browser closes, has the route's
+  path, and is `HttpOnly` and `SameSite=Lax`. The clients of a draining task get another one. Without the option,
+  requests go to the tasks in turn, whatever the service's affinity.
+* `hsts` replaces the task's own header, and does not set `includeSubDomains`.
+* `redirect` keeps the port. If the removal of a service creates a loop, the routes in it answer 503.
+* `protocol=https` uses HTTP/2 if the task offers it, and sends the request's host as SNI.
+* For gRPC, keepalive pings are no activity in the sense of `timeout`, since the proxy answers them. Clients see 403
+  as PERMISSION_DENIED and 401 as UNAUTHENTICATED, and log in with the metadata `authorization: Basic ...`. Logs and
+  metrics have the HTTP status, which is 200 even for a gRPC error.
 """
 
 from collections.abc import Mapping

@@ -4,6 +4,9 @@ A task is prepared as any other, but without the addresses of its endpoints on s
 when the managers give it the addresses, and if they have taken them back while this node was silent.
 
 Any address of a member (`has_members`) may be that of the task before it, and is treated like a fixed one.
+
+So a failed pull leaves the old task running, and the outage of an update does not include the pull. It does if the
+new task must wait for the old one's host-mode port or reserved resources, and no other node can run it.
 """
 
 from collections.abc import Iterable

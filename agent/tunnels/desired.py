@@ -1,4 +1,9 @@
-"""The tunnels that a node should have, computed from its keys, its peers, and which of them have answered. Pure."""
+"""The tunnels that a node should have, computed from its keys, its peers, and which of them have answered. Pure.
+
+The only node of a cluster has no tunnel. WireGuard's devices cannot divide large packets inside VXLAN, so the
+kernel divides them first, and handles each part by itself. That is why an overlay is slower than plain WireGuard,
+whatever the settings.
+"""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -3,6 +3,10 @@
 Managers count generations of keys (`manager.leader.tunnels`). A node has at most one key of each, and at most two
 keys at a time: that of the current generation, and the one before it until nobody has used it for
 `limits.tunnel_overlap_s`.
+
+A node that is behind is reached with its old keys until the generation after the next begins, since each node has
+only two devices. While no manager answers, keys stay in use for longer. Within a generation, WireGuard changes its
+session keys every two minutes, so a key that is stolen later does not decrypt recorded traffic.
 """
 
 from collections.abc import Callable, Iterable, Mapping

@@ -1,4 +1,10 @@
-"""Decides which addresses of nodes are published. Pure."""
+"""Decides which addresses of nodes are published. Pure.
+
+A node's known public address counts once another node has reached `/covey-health` there. Addresses that people
+state are not checked, and replace the known ones. A drained node stays published, since it still serves routes. A
+withdrawn one returns at once if no other is left, or if its reboot is given up. At `dns_addresses_max`, it returns
+only to a free place. Nothing is withdrawn during a mass silence.
+"""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence

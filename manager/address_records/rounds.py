@@ -3,6 +3,16 @@
 A round is a generator: it yields a call, and is sent the answer or thrown its `Unavailable`. It asks the name servers
 first, and the provider only if they give something else than they should. So a late call of an earlier leader is
 repaired like any other difference, and at rest the provider gets only the daily test.
+
+The write test of `rfc2136` removes from the name an address that it does not have. That of other providers adds
+192.0.2.1 and 192.0.2.2 to `covey-write-test.ZONE`, or to the wildcard below it, and removes them one by one; if it
+fails, the next test removes them. For `desec`, `gandi` and `route53` it also writes the name's own records back,
+which finds a key that is limited to other names. For the rest it does not cover the apex.
+
+A TTL that is too long is lowered. At Cloudflare that drops the record's comment and tags. At untested providers it
+is done by removing and adding one record at a time, so people must lower that of a single record themselves. An
+AAAA record does not stand in for the last A record. A secondary name server that lags delays each withdrawal by as
+much.
 """
 
 import re

@@ -1,6 +1,11 @@
 """Decides whether a service may have a fixed address, when it asks for one.
 
 This only lets people hear of a conflict at once. That no two tasks use an address is ensured by `address_holders`.
+
+An address inside the network's range may be fixed too, unless it is in use. One outside the subnets, and those of
+the gateway, of nodes and of `--aux-address` may not. A rollback is refused if another service has taken the earlier
+address. The service gets no virtual address on that network, but keeps one that it has, since clients may have
+cached it.
 """
 
 from collections.abc import Container, Iterator, Sequence

@@ -1,4 +1,9 @@
-"""The cluster's root CA for routes, its ACME account, and the requests that change them."""
+"""The cluster's root CA for routes, its ACME account, and the requests that change them.
+
+Enabling ACME again keeps the account. Disabling it forgets the account's key and the secret with the zones, so
+disabling and enabling replaces that key; the old account is not deactivated at the CA. The key of an external
+account binding is never stored.
+"""
 
 import re
 from collections.abc import Callable

@@ -5,6 +5,11 @@
 
 A record is stored before it is added, and apart from its order. So whoever leads finds and removes it, also when its
 route or the account is gone. Records are added and removed by value: a wildcard and its apex share one name.
+
+If some name servers still do not answer after the zone's `timeout`, and all others have the record, the CA is asked
+anyway. A removal that fails is retried for a week. After three failures it is a problem, and the secret may be
+removed; the record must then be deleted by hand. While a zone has a record, its server and provider cannot be
+changed in the secret, since the removal needs them: that takes a new secret.
 """
 
 from collections.abc import Iterator

@@ -1,6 +1,11 @@
 """The zones in a secret for challenges or address records, and the checks that keep that secret on the managers.
 
 Errors name lines, zones and Covey's own keys, never a value: any of them may be a token in the wrong place.
+
+A `#` at the start of a line, or after a space, begins a comment. `timeout` is at most 40m, and `delay` 15m. The
+`ttl` of challenges defaults to 10m, but to 1m for `rfc2136` and 1h for `desec`. Lexicon's providers `auto`,
+`localzone` and `ddns` are refused. For `gandi`, `api_protocol` defaults to `rest`. Of two zones with one name,
+`route53` takes the public one, unless `private_zone` or `zone_id` is set.
 """
 
 import configparser

@@ -11,6 +11,11 @@ leaves an order behind for which nothing was validated or issued. For a host tha
 The back-off (`limits.acme_retry_minutes`) and the rate (`limits.acme_orders_burst`) keep within the limits of Let's
 Encrypt: 5 failed validations of a host in an hour, and 300 orders of an account in three hours. Its limit of 50 new
 certificates for a registered domain in a week is not counted here: the CA's refusal says when to try again.
+
+A certificate is renewed when the CA suggests it, or else after two thirds of its lifetime; halfway if that is under
+10 days. Near its expiry, the back-off is capped at an eighth of the time to or since then, or at 15 minutes if that
+is longer. Orders do not name the certificate that they replace (ARI's `replaces`), so renewals count towards Let's
+Encrypt's limit for the same name.
 """
 
 from collections.abc import Callable, Iterator

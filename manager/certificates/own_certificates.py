@@ -1,4 +1,9 @@
-"""Certificates that users provide: secrets with the label `covey.route-certificate`."""
+"""Certificates that users provide: secrets with the label `covey.route-certificate`.
+
+Of several that cover a host, the preferred one has not expired; then, is not `until-acme`; then, has no wildcard;
+then, expires last. An expired one is served until the secret is updated, or the ACME CA has issued another. A new
+version that is damaged, does not match its key, or is not valid now is refused, so the previous one stays.
+"""
 
 from typing import NamedTuple
 

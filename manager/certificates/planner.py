@@ -1,4 +1,14 @@
-"""Gives each host of a route a certificate from a secret or from the cluster's root, and removes what is not needed."""
+"""Gives each host of a route a certificate from a secret or from the cluster's root, and removes what is not needed.
+
+The root's certificates are renewed after 60 of their 90 days. It is not the root of the nodes' certificates, and is
+not rotated with that. `acme=false` on any route holds for its whole host, and a certificate that the CA has issued
+stays until it expires. Nothing is ordered for `localhost` and the names below it. A route that is removed and added
+again keeps its certificate.
+
+A host below a wildcard route does not share its certificate if a secret names the host, or if it has `acme=false`.
+It gets an order of its own while the wildcard's order fails and there is no valid certificate, and at the next
+renewal once the wildcard route is gone.
+"""
 
 from msgspec.structs import replace
 

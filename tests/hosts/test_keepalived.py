@@ -28,7 +28,7 @@ def the_holder(hosts: list[Host]) -> Host:
 
 
 def test_the_address_leaves_a_lost_host_and_one_that_serves_no_routes(hosts: Hosts, package: Path) -> None:
-    guide = (ROOT / "docs/how-to/keep-a-site-reachable.md").read_text()
+    guide = (ROOT / "docs/how-to/serve-https.md").read_text()
     (configuration,) = re.findall(
         r"```\n(global_defs.*?)```", guide.replace("app.example.com", "app.test"), re.S
     )

@@ -2,6 +2,9 @@
 
 An endpoint's number is its IPv4 address as a number, and the end of its MAC address. An IPv6 address is its subnet's base
 plus the same number. On a host without IPv6, such addresses are ignored.
+
+So a network's one IPv6 subnet is from /32 to /96, and beside IPv4 it has no range of its own. Without IPv4, the
+numbers count up from 2, to 65,534 addresses unless there is a range.
 """
 
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network

@@ -5,6 +5,12 @@ be answered that way. So such a task has no interface to the gateway bridge, unl
 
 With macvlan it has its own MAC address, with ipvlan (in mode l2) that of the interface. Nothing else differs, so
 "macvlan" stands for both in the agent's names.
+
+If the node's interface disappears, its tasks are reconnected within 30 s of its return. `mode` (macvlan) and
+`ipvlan_flag` are `bridge`, `private` or `vepa`, and all ipvlan networks on one interface need the same flag.
+Ipvlan's modes l3 and l3s are not offered, since the LAN's routers would need a route to each task's node. With
+ipvlan, an address that moves gets another MAC address; machines that ignore the task's announcement reach it only
+when their ARP entry has expired.
 """
 
 from collections.abc import Iterator, Mapping

@@ -8,6 +8,17 @@ or if the port is published so, this node replaces the client's address by its o
 
 Each family has its own table. IPv6 connections go to the tasks' IPv6 addresses: if the ingress network has none, ports
 are published only by IPv4.
+
+Known limits:
+
+* Clients on loopback, and tasks of this node, are masqueraded, since no reply would reach them otherwise.
+* Link-local addresses (`fe80::`) do not answer. `[::1]` answers only if the host does not filter bridged IPv6
+  frames (`bridge-nf-call-ip6tables`), since the kernel would drop the replies.
+* On a host that filters bridged frames, a task cannot reach a host-mode port on its own node by the node's address.
+* A UDP server that listens only on its ingress address gets nothing from outside, unless all its networks are
+  internal.
+* A program that marks its packets (`SO_MARK`) with a number of the ingress subnet sends them into the ingress
+  network.
 """
 
 from covey.model.networks.tables import NetworkTable, ServiceRow

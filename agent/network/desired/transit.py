@@ -6,6 +6,9 @@ behind bridges. An `accept` here overrides no other firewall.
 
 The table is there whenever forwarding is on, whoever turned it on, and so also after the node has left. The switch does
 not tell who needs it: Docker and libvirt may have come to rely on it, and Docker filters only if it found it off.
+
+Connections whose destination the host translates pass too, as do those to libvirt's bridges (`virbr*`). A bridge
+with a network card, the default route or the node's data address counts as a link like any other.
 """
 
 from collections.abc import Mapping

@@ -1,6 +1,11 @@
 """The secret of a login, and the digests of it that nodes get. Pure.
 
 The secret has a line of `USER:PASSWORD` for each user. Proxies compare digests, so nodes are not sent the passwords.
+
+A login always uses the newest version of its secret, even after a rollback or with `--no-roll`. A revocation asks
+the nodes only if the secret is a login in the history of an existing service. It names a node that is down even if
+that is denied routes, since the node may not have heard of the denial. A removed node cannot be asked, and must be
+shut down.
 """
 
 import re

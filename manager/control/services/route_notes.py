@@ -2,6 +2,9 @@
 
 Limits belong to a service. So requests get past them when another service takes them: with a route or port that moves,
 with a longer path, with a host below a wildcard, or because the route that had them is gone.
+
+The command that creates such a situation warns, even if it only adds the limit. Docker's API cannot return a
+warning when it removes a service.
 """
 
 from collections import defaultdict

@@ -1,4 +1,8 @@
-"""Maintenance, deny lists and rate limits: what the proxies of all nodes must know before they are set. Pure."""
+"""Maintenance, deny lists and rate limits: what the proxies of all nodes must know before they are set. Pure.
+
+They are refused while a node runs release 0.8.0. If such a node joins later, it answers 503 for the services that
+have any of them, and for `/covey-health`.
+"""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,7 @@
-"""Sends the traces of tasks to an OpenTelemetry collector, while this manager leads."""
+"""Sends the traces of tasks to an OpenTelemetry collector, while this manager leads.
+
+A few seconds of traces can be lost when the leader changes.
+"""
 
 # shell: follows the store, and hands traces to OpenTelemetry
 

@@ -1,4 +1,4 @@
-"""Nodes that are joined by WireGuard at an MTU of 1,280, as in docs/how-to/join-nodes-over-a-vpn.md."""
+"""Nodes that are joined by WireGuard at an MTU of 1,280, as in docs/how-to/fit-the-network-of-hosts.md."""
 
 import os
 import subprocess
@@ -15,7 +15,7 @@ from tests.support.networks.link_frames import frames
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(600)]
 
-PAGE = CHECKOUT / "docs/how-to/join-nodes-over-a-vpn.md"
+PAGE = CHECKOUT / "docs/how-to/fit-the-network-of-hosts.md"
 ADDRESSES = {"m1": "192.168.77.1", "w1": "192.168.77.2"}
 ON_VPN = ("--advertise-addr", "wg0", "--listen-addr", "wg0")
 # Each host has its own /run, for the socket of wireguard-go.
