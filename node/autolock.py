@@ -3,6 +3,10 @@
 That file has the host key (`covey.io.host_key`), wrapped by the cluster's unlock key. It is written before anything is
 encrypted, replaced atomically when the unlock key changes, and removed after everything is decrypted. So wherever coveyd
 is killed, the key that the file was last written with opens all there is, and `protect` does what was left.
+
+A manager is locked when coveyd starts, not when only one of its processes restarts. A new unlock key is used only after a
+command has printed it, so an interrupted command locks nobody out. A new manager gets the key before it writes any
+state. `store.msgpack` is encrypted too, so a manager on etcd that loses it must be demoted and promoted again.
 """
 
 # shell: draws the host key, and notes when it was wrapped

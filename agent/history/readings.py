@@ -1,4 +1,12 @@
-"""Reads the kernel's counters, and turns them into what was used since the last reading. It blocks."""
+"""Reads the kernel's counters, and turns them into what was used since the last reading. It blocks.
+
+* A node's CPU leaves out what the hypervisor steals, and its memory is what the kernel cannot free for programs.
+* A node's traffic is that of physical interfaces and `ethN`. A task in the host's network has none of its own.
+* Bytes count on the disk that they reach, not on the partitions, LVM or loop devices above it. Software RAID that fills
+  most of its disks counts in their place. A mirror of Btrfs or ZFS counts on each disk. With cgroup v1, the kernel may
+  count few or no bytes for a task.
+* What a task uses after its last sample counts only for its node.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,4 +1,8 @@
-"""Sends a round of probes each second, and reports the broken paths as conditions."""
+"""Sends a round of probes each second, and reports the broken paths as conditions.
+
+A round covers 8 paths, and at most 8 broken ones are reported. With up to 9 nodes, a blocked port shows after about 5 s
+and a wrong MTU after about 8 s. With 1,000 nodes it takes two minutes, or four if all share an encrypted network.
+"""
 
 # shell: waits for the answers of each round
 

@@ -1,4 +1,23 @@
-"""The steps of `covey cluster patch`: finds the hosts and their updates, and patches one after another."""
+"""The steps of `covey cluster patch`: finds the hosts and their updates, and patches one after another.
+
+The unusual cases:
+
+* The command stops before it changes any host if a package source fails or offers another release of the system, or if
+  `/boot` lacks room. That need is estimated from the largest kernel there; no kernel is ever removed.
+* An update that is on hold, or would remove a package, is kept back with a warning. Another apt gets 10 minutes, and
+  an interrupted dpkg is let finish.
+* Replicas that were missing at the start are not waited for. Neither is a TTL in DNS that is longer than `--timeout`.
+* If the manager that was called does not answer, one among the logins is asked. Locked managers are unlocked; after an
+  interruption that leaves the quorum locked, people must run `covey unlock` first.
+* A standby that is catching up gets `--timeout`. If it stays late, lacks some of the data, or its node cannot take the
+  tasks, or if the move fails, the service is down during the reboot. One that cannot return with `--move-back` keeps
+  serving on the other node, and the exit code is 1.
+* A run that stops during a reboot leaves its moves to the next run. Between two reboots, it prints what undoes them.
+* If the host has at least half of the members of clustered software, their quorum pauses; the command says so.
+* A paused or drained node is so again afterwards. A paused one is active until its tasks have returned.
+* Outside volumes and folders, a database is known only by the service's declaration, its image's name and its mounts'
+  paths. So the command also stops for a cache or a client that uses a database's image.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -3,6 +3,10 @@
 A dump empties the `search_path`, since a function of any schema on it could take the place of a built-in one
 (CVE-2018-1058). But users' functions often need their schemas. So these are kept in the setting `covey.path`, and are on
 the path only for a statement that runs such functions. Covey's own statements never have them.
+
+Those are the loading of rows, the refresh of a materialized view, an index or constraint that names a function or
+operator outside `pg_catalog`, and a definition that has failed with the empty path. There, another role's function can
+still capture a call.
 """
 
 _SEARCH_PATH = b"""SELECT set_config('covey.path', concat_ws(', ', 'pg_catalog',

@@ -1,4 +1,13 @@
-"""Asks the nodes for their usage history, and adds it up: for `covey stats --since` and the dashboard."""
+"""Asks the nodes for their usage history, and adds it up: for `covey stats --since` and the dashboard.
+
+* A service's mean is for the time in which it had tasks. Tasks that run on several nodes for only a part of a step count
+  as if they took turns. So the mean of a parallel job can be too low, while its total is right.
+* The peak of several nodes is the highest peak of one, or the mean of all together if that is more. So a task that
+  moves counts once. The same holds for limits.
+* A node that does not answer, or has a shorter history, is missing from the sums, and is named. The command fails only
+  if no node answers.
+* A node lists the 150 services with most CPU time and the 150 with most memory; others must be asked for by name.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property

@@ -1,4 +1,9 @@
-"""The problems of routes, their certificates, and networks."""
+"""The problems of routes, their certificates, and networks.
+
+Each node reads its proxy's counters every 5 s. If most requests for a route have failed, it connects to up to three tasks
+to find out why. Refusals and timeouts end when a task takes a connection. Errors of the tasks count from 10 failed
+requests, and end when most are answered again, or 10 minutes after the last one.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,4 +1,9 @@
-"""The option that runs a container in a user namespace, and what it cannot be combined with."""
+"""The option that runs a container in a user namespace, and what it cannot be combined with.
+
+A service with it can have no host namespaces, privileges, devices, sidecars or Docker's socket. Neither can it set the
+sysctls `kernel.domainname` and `kernel.hostname`, or a bind propagation other than `private` and `rprivate`. A bind of a
+folder with Covey's sockets only gets a warning, and only at the default paths.
+"""
 
 import posixpath
 import re

@@ -2,6 +2,9 @@
 
 Nodes are asked only while a page that shows it is open, and all open pages share the answers. A page waits for them only
 for a moment. What comes later is there when it is made next.
+
+Readings come every 2 s, and in large clusters at about 20 calls a second. Measuring images, logs and volumes scans their
+directories, so a node's page does that at most every 5 minutes.
 """
 
 # shell: asks nodes in the background

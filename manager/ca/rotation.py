@@ -3,6 +3,10 @@
 One rule keeps every node connected: each certificate that a node has is by a root that all nodes trust. So a root signs
 only after all nodes have reported that they trust it, and is dropped only after all have reported another certificate.
 Every change of what nodes must trust gets a new random `step`, so that no earlier report counts for it.
+
+Hosts can join during a rotation, with the tokens of that time; client certificates are not issued during step 1. A backup
+restores the step of its time. If that is before step 2 and the nodes have since reached it, they may have to join again.
+Nodes keep their ids and keys, and the key of the managers' log stays too.
 """
 
 from random import Random

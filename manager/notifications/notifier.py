@@ -1,6 +1,10 @@
 """The leader's notifier: problems and what was sent go in, deliveries come out. Pure.
 
 Its memory is ahead of the store: while nothing can be committed, as on a full disk, it still sends, and repeats nothing.
+
+Problems that become due within 30 s share a message, and one that another explains is only mentioned with its cause. A
+new leader waits the whole delay again. A failed delivery is retried after 30 s, with pauses that double up to an hour,
+and whenever there is news; a retry tells the problems as they are then. One that reached some recipients is not retried.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,8 @@
-"""A connection to a collector. `send` returns once the messages have arrived, as far as the protocol can tell."""
+"""A connection to a collector. `send` returns once the messages have arrived, as far as the protocol can tell.
+
+What was in transit when a connection broke, or the agent restarted, arrives twice: about 256 KiB over TCP, and otherwise
+16 KiB. For UDP, the collector's name is looked up once a minute, so a collector that moves can cost a minute of lines.
+"""
 
 # shell: sends to sockets
 

@@ -1,4 +1,12 @@
-"""The OCI runtimes that a host may have, and which of them suits it. They are judged by what they say of themselves."""
+"""The OCI runtimes that a host may have, and which of them suits it. They are judged by what they say of themselves.
+
+* On cgroup v2, crun is preferred, except on Ubuntu: its AppArmor profile for crun is reported to block the network of
+  tasks with `no-new-privileges`.
+* On cgroup v1, runc is preferred, and crun runs no health checks. crun refuses a hybrid layout whose v2 has controllers.
+* A runtime needs seccomp, and crun on cgroup v2 also eBPF. One without `exec --cgroup` (runc before 1.1, crun before 1.4)
+  is the last choice, because health checks need that option.
+* While containers exist, the program that created them stays preferred: another one cannot manage them.
+"""
 
 import re
 from collections.abc import Sequence

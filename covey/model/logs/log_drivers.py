@@ -1,4 +1,12 @@
-"""The log drivers that send a container's output to a collector, and what their options mean. The names are Docker's."""
+"""The log drivers that send a container's output to a collector, and what their options mean. The names are Docker's.
+
+* `tag` is a template of `.ID` (the default), `.FullID`, `.Name`, `.ImageID`, `.ImageFullID`, `.ImageName`, `.DaemonName`,
+  `.Hostname`, `.Command`, `.ContainerLabels` and `.ContainerEnv`.
+* Patterns are RE2, and may begin with a negative lookahead such as `^(?!SECRET_)`. One with any other lookaround, or with
+  a backreference, selects nothing, with a warning.
+* `cache-max-size` and `cache-max-file` are other names for `max-size` and `max-file`.
+* `json-file` and `local` are one driver. Their `tag`, `labels` and `env` show only in `docker logs --details`.
+"""
 
 import re
 import warnings

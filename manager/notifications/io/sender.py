@@ -6,6 +6,9 @@ words of Apprise and of servers quote URLs.
 
 A URL may only name a receiver on the network. Apprise's plugins for the local host are refused. Many others have
 parameters that name files (templates, keys), so an audit hook (PEP 578) refuses those when they are opened.
+
+A redirect is followed only if it changes nothing but the scheme, the port or a trailing slash, and for a POST only with
+307 or 308. Any other target might report success without having received the message.
 """
 
 import base64
