@@ -23,9 +23,11 @@ from tests.support.docker_api.docker_command import docker
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
-PAGE = ROOT / "docs/how-to/change-addresses.md"
+PAGE = ROOT / "docs/how-to/manage-hosts.md"
 SET_ADDRESS, SET_MANAGER, INIT_BEHIND_NAT, INIT_ALONE, OPEN_TO_OTHERS = (
-    shlex.split(block["text"])[1:] for block in BLOCK.finditer(PAGE.read_text())
+    shlex.split(block["text"])[1:]
+    for block in BLOCK.finditer(PAGE.read_text())
+    if "test_moved_hosts.py" in block["info"]
 )
 
 

@@ -20,7 +20,7 @@ from tests.support.commands.pages import BLOCK, ROOT
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(900)]
 
-PAGE = ROOT / "docs/how-to/move-to-etcd.md"
+PAGE = ROOT / "docs/how-to/keep-state-in-etcd.md"
 
 
 @contextmanager
@@ -58,7 +58,8 @@ def type_in(dev: ManagersOnEtcd, node: str, lines: str) -> None:
 
 def test_a_cluster_moves_to_etcd_and_loses_nothing(tmp_path: Path) -> None:
     page = PAGE.read_text().replace("10.0.0.5:2379", ENDPOINT).replace("10.0.0.1", address_of("m1"))
-    steps = (block["text"] for block in BLOCK.finditer(page.replace("/root", str(tmp_path))))
+    blocks = BLOCK.finditer(page.replace("/root", str(tmp_path)))
+    steps = (block["text"] for block in blocks if Path(__file__).name in block["info"])
     two_managers, freeze, back_up, start_again, restore, add_managers = steps
     with first_host("mv", managers=3) as dev:
         cluster.up(dev.paths, dev.config, lambda _step: None)

@@ -187,10 +187,9 @@ def test_the_worst_comes_first_and_a_path_is_broken_once() -> None:
 
 
 def test_the_reference_has_every_kind() -> None:
-    page = (Path(__file__).parents[3] / "docs/reference/problems.md").read_text()
-    assert set(re.findall(r"^\| `([a-z-]+)` ", page.partition("## Services")[2], re.MULTILINE)) == set(
-        ProblemKind
-    )
+    page = (Path(__file__).parents[3] / "docs/how-to/answer-alerts.md").read_text()
+    tables = page.partition("\n## Problems\n")[2].partition("\n## ")[0]
+    assert set(re.findall(r"^\| `([a-z-]+)` ", tables, re.MULTILINE)) == set(ProblemKind)
 
 
 def test_tasks_that_are_kept_unhealthy_are_a_problem_until_they_recover() -> None:
