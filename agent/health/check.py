@@ -1,4 +1,12 @@
-"""The settings of a health check: each comes from the service's spec, or else from the image's HEALTHCHECK."""
+"""The settings of a health check: each comes from the service's spec, or else from the image's HEALTHCHECK.
+
+As in Docker, the first check runs one interval after the start. If the interval or the start interval is longer than a
+quarter of the update's start deadline, a starting task gets early checks: every 5 seconds, or every tenth of the
+deadline if that is shorter. One that passes makes the task healthy, and their failures do not count.
+
+With `--unhealthy-action keep`, an unhealthy task keeps its sidecars. `service ls` does not count it, `cluster status`
+reports it, and Docker's API shows it as `starting`. Changing the action replaces the tasks.
+"""
 
 from msgspec import Struct
 from msgspec.structs import replace

@@ -3,6 +3,9 @@
 Such a namespace is built once. From the container's start on, it counts as it was built, whatever is read back. So no
 plan removes what the container has made, or puts back what it has removed, and no audit reports either. Plans still
 carry out what people ask for later, such as `network connect`, and still keep our own firewall tables.
+
+An interface that is added later, also when the parent of a macvlan network returns, gets its routes. `network connect`
+adds no default route if the container has removed or replaced the original one.
 """
 
 from collections.abc import Mapping

@@ -6,6 +6,10 @@ owner of a sidecar, since the sidecar may be the one that listens, and starts on
 
 Every task with routes also tells the managers which of their ports are open. Once all are, nothing is read any more,
 until a route gets another port. A task with neither routes nor a check tells of its published ports, until one is open.
+
+A task that is ready stays ready, and its wait counts toward the start deadline. An update stops at a closed routed
+port; rollbacks and owners of sidecars do not. If only a route has changed, a stack's release fails at the start
+deadline, and `covey service update` after 15 seconds.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

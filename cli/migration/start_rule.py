@@ -3,6 +3,11 @@
 A service starts only if it runs no more in the swarm, was meant to run there, has the swarm's latest spec, can get its
 image, and finds its data on every node where it may run. `allowed` is always the list of the cluster's nodes that meet
 the service's constraints.
+
+A bind-mounted folder must be equal in names, sizes, times and links; system files, such as `/etc/localtime`, only need
+to exist. A service that was removed from the swarm after the export starts only with `--start-anyway`. If no manager of
+the swarm answers, the import warns about what it could not check. A service that ends by itself between the last import
+and the stop counts as stopped for the move, and runs again.
 """
 
 import shlex

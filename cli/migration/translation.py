@@ -1,4 +1,8 @@
-"""Turns an export into Covey's specs, and names what Covey does not have. Pure."""
+"""Turns an export into Covey's specs, and names what Covey does not have. Pure.
+
+A network keeps its subnet, unless that is one of the first 256 of the swarm's pool, which Swarm presumably chose.
+Docker encrypts a network that has `encrypted=false`, despite the value, so the imported one is encrypted too.
+"""
 
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_network

@@ -6,6 +6,22 @@ if it is `Service.leased`, when its caller removes it or stops renewing the leas
 
 Its files belong to the service: its node keeps them while it is assigned any task of it, also one that has ended.
 It has its ports from its start until it has `Service.ended`.
+
+What users see of such a *single container*:
+
+* Its name has up to 253 letters, digits, dots, `-` and `_`. DNS prefers a `SERVICE.NETWORK` name or an alias that
+  equals it. It is not in DNS if it begins with `tasks.`, has the form of a task's name, or has a part that is empty or
+  longer than 63 characters.
+* `rename`, `update`, `network connect` and `network disconnect` restart nothing, survive restarts, and are undone if
+  the node cannot apply them. It keeps its image, and the versions of its secrets.
+* While it has a named volume, `volume move`, `volume use` and `volume rm --force` are refused, even if it is stopped.
+* `cp` works while it is stopped, but tmpfs mounts are then empty and read-only. `start` fails while its node is down,
+  drained or paused.
+* If it returns to a node, it gets the files that it left there.
+* After a restore of the cluster, its files go to the trash on nodes where the backup does not list it. So one that has
+  changed nodes continues with its older files, and one that was removed comes back without files.
+* With `--like`, `--no-privileged`, `--pid private` and `--ipc private` turn inherited access off; devices and networks
+  cannot be removed. A deploy of its stack leaves it alone, even with `--prune`.
 """
 
 from collections.abc import Iterable

@@ -4,6 +4,10 @@ They may have rows in memory that it no longer has. A *dependent* names it in `d
 
 The restart makes no revision, so rollbacks, releases and deploys see no change. It raises `Service.restart_round`, which
 makes the present tasks stale, and an ordinary rollout replaces them. If that fails, it pauses: no revision is to blame.
+
+The rollout follows the service's update settings, without canaries; `covey service update` continues a paused one. A
+dependent with an unfinished update, or on a node that is down, is restarted once that has ended, if it still has its
+old tasks. A move restarts nobody, and neither does a member that starts empty while others run.
 """
 
 from collections.abc import Sequence

@@ -13,6 +13,19 @@ the dependency recovers, the service goes on by itself. Users end a hold by upda
 (`after_update`), or by rolling it back.
 
 All of this is read from the store, so a new leader goes on.
+
+Further rules:
+
+* A service is also held if its dependency is still running a job or an update from an earlier command.
+* If the deploy creates both services, the dependent one is held only if it waits for a job to complete, or for a
+  service that is itself held. Otherwise `start_order` applies.
+* Changes that need no new tasks, such as the replica count and published ports, take effect during a hold.
+* If a dependency has canaries that must be promoted by hand, the command exits with 0 and names the held services.
+* A dependency has failed if its restart policy allows no further attempt, or if it keeps failing: 5 times soon after
+  starting or, without a maximum number of attempts, 3 times after running for longer. One such replica of a job is
+  enough; of another service, all must have failed.
+* A later deploy that leaves a failed job unchanged only warns, if no service is held for it. But if a service that was
+  held for it was rolled back, the next deploy runs the job again and holds the service.
 """
 
 from collections import defaultdict

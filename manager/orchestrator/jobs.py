@@ -9,6 +9,9 @@ older iteration are told to stop and count for nothing. In the current iteration
 * *spent*: its tasks failed, and the restart policy is exhausted. So the job never reaches its total, and says so.
 
 A slot whose task is still stopping counts as working, so that the job never exceeds its concurrency limit.
+
+A completed task is never restarted, even with the condition `any`. Running a job again makes a revision that changes no
+setting, and `covey service rollback` skips those.
 """
 
 from covey.model.objects import Task

@@ -18,6 +18,15 @@ A node is *eligible* ("well" for users) while it is ready, active, and has no co
 * Preferences of several services may contradict each other. So a slot moves only a few times in a run.
 
 Moves and requests are in the store. A new leader continues them, and restarts the stabilization of all nodes.
+
+For a service that is spread evenly, a node is better if it has at least two fewer tasks of that service, or else at
+least two fewer in total. The total of the task's own node leaves out other services with `pack` or `near`, because
+their tasks could follow. Stabilization also restarts when a node boots or its labels change; `covey cluster rebalance`
+does not wait for it.
+
+The old task stops once the new one serves (`start-first`), or has its container (`stop-first`). A move fails if the new
+task fails before that, takes more than 5 minutes, or if an update or a drain begins. Each move is in the leader's log
+and in `covey events --filter event=rebalance`.
 """
 
 from collections import Counter, defaultdict

@@ -11,6 +11,9 @@ before it have stopped.
 * A task that lost its node is replaced at once.
 * If the restart policy is exhausted, the slot is *spent*. It counts as filled, and its last task stays there until an
   update, or a start of the stopped service, brings another one.
+
+Without a delay of the service's own, the back-off doubles from one second. A delay above the back-off's maximum is used
+as it is. A new leader continues the count, but starts the current delay again.
 """
 
 from covey.model.objects import Revision, Task

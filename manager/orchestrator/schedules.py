@@ -7,6 +7,12 @@ coalesced into one. Due times are skipped while the job is suspended or stopped.
 No run keeps the schedule from going on once the cause is mended. A run follows updates until a node has got a task of
 it. One that only waits for nodes fails when the next is due (`stalled_runs`). One that hangs ends at its time limit, if
 it has one (`time_limits`).
+
+A run that is asked for by hand waits for the active one, and is never skipped. A stalled run fails whatever `overlap`
+says, so one unavailable node cannot keep a global job from the others; that never stops a running task, nor shortens a
+limited wait for a volume's node. If the leader's clock was a day or more ahead and is corrected, the schedule continues
+from the corrected time, and skips only the times of the runs that are still listed. The cluster's task history limit is
+the least number of runs whose output is kept.
 """
 
 from msgspec.structs import replace

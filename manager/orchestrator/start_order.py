@@ -17,6 +17,9 @@ When the wait ends:
 `Service.awaited` is in the store, so a new leader goes on waiting. Only the start deadline restarts.
 
 What one deploy of a stack changes is ordered more strictly, and without a timeout: see `holds`.
+
+A job with a schedule is ignored too. Changing the dependencies replaces no task, and applies at once to a service that
+still waits.
 """
 
 from collections.abc import Callable, Sequence

@@ -2,6 +2,9 @@
 
 The limit covers the whole run, with its restarts and its waits for nodes. When the run began is in the store, so a new
 leader goes on counting: in the `JobRun` of a scheduled job (`schedules`), and in `Service.job_timer` of any other.
+
+Without a schedule, the timer starts when the job's dependencies are up, and from zero after `service stop` and `start`.
+A new limit on a scheduled job also applies to the current run, so it can end one that hangs.
 """
 
 from msgspec.structs import replace

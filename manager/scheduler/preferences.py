@@ -1,6 +1,10 @@
 """Preferences: which of the feasible nodes are filled first. A new one is a class and a line in `PREFERENCES`.
 
 Each ranks nodes in tiers. A tier is used only once those before it are full; within a tier, tasks are spread evenly.
+
+Nodes come last where tasks of the revision have failed five times within five minutes, or where one waits for a disk.
+Next to last are those with a condition whose effect is `rank-last`. `away` wins over a node with an empty copy of the
+task's volume, but not over one with its data. In a stack, `near=cache` also matches the service `STACK_cache`.
 """
 
 from collections.abc import Collection, Hashable

@@ -27,7 +27,7 @@ def test_the_guide_connects_docker_to_a_manager(hosts: Hosts, package: Path, tmp
     host.until("docker -H unix:///run/covey-docker/docker.sock node ls")
     client = buildx_client(Path(), tmp_path)
     outside = f"export PATH={tmp_path}/bin:$PATH DOCKER_CONFIG={client.variables['DOCKER_CONFIG']}; cd {client.folder}"
-    guide = block_after("operate-from-another-machine.md", "### A context over ssh")
+    guide = block_after("secure-a-cluster.md", "### A context over ssh")
     assert "Leader" in hosts.outside.run(f"{outside}\n{guide.replace('m1.example.com', host.address)}")
     client.write({"Dockerfile": "FROM scratch\n"})
     assert "manager h1 has no builder" in hosts.outside.run(f"{outside}; ! docker build . 2>&1")

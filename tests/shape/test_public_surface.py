@@ -52,7 +52,7 @@ def test_a_page_cannot_name_what_does_not_exist() -> None:
 
 
 def test_the_calls_in_the_table_of_the_client_exist() -> None:
-    table = python_api.PAGE.read_text().partition("| Of | Read | Change |")[2].partition("\n\n")[0]
+    table = python_api.section().partition("| Of | Read | Change |")[2].partition("\n\n")[0]
     methods = {f"python covey.client.cluster.ClusterClient.{name}" for name in re.findall(r"`(\w+)`", table)}
     assert methods
     assert methods <= set(LIST.read_text().splitlines())

@@ -1,4 +1,31 @@
-"""The body of `POST /containers/create`, which `docker run` sends, as the spec of a one-off task."""
+"""The body of `POST /containers/create`, which `docker run` sends, as the spec of a one-off task.
+
+These fields are honoured:
+
+* the body: `Image`, `Cmd`, `Entrypoint`, `Env`, `Labels`, `Hostname`, `User`, `WorkingDir`, `Tty`, `OpenStdin`,
+  `StdinOnce`, `StopSignal`, `StopTimeout`, `Healthcheck`, `ExposedPorts`, `Volumes`, `NetworkDisabled`.
+* `HostConfig`: `AutoRemove`, `RestartPolicy`, `Binds`, `Mounts`, `Tmpfs`, `ShmSize`, `ReadonlyRootfs`, `NetworkMode`
+  (also `container:`), `PortBindings`, `PublishAllPorts`, `Dns`, `DnsOptions`, `DnsSearch`, `ExtraHosts`, `Memory`,
+  `MemoryReservation`, `MemorySwap`, `CpuShares`, `CpusetCpus`, `NanoCpus`, `CpuQuota`, `CpuPeriod`, `PidsLimit`,
+  `Ulimits`, `OomScoreAdj`, `CapAdd`, `CapDrop`, `GroupAdd`, `SecurityOpt`, `Sysctls`, `Init`, `LogConfig`,
+  `ConsoleSize`, `Privileged`, `PidMode` (`host`, or the container of `NetworkMode`), `IpcMode` (`host`), `Devices`,
+  `DeviceRequests` (CDI names, or a `Count`), `BlkioWeight`, `BlkioDeviceReadBps`, `BlkioDeviceWriteBps`,
+  `BlkioDeviceReadIOps`, `BlkioDeviceWriteIOps`.
+* `NetworkingConfig.EndpointsConfig`: `Aliases`, `GwPriority`, `IPAMConfig` (`IPv4Address`, `IPv6Address`).
+
+Any other field of API 1.50 that has a value is refused. Fields that Docker does not know, or ignores on Linux, are
+ignored. Values that ask for the default are accepted, such as `MemorySwappiness: -1` and a `CpuPeriod` without a quota.
+A few that have no effect share one warning, such as `MemorySwappiness: 0` and `ReadOnlyNonRecursive`. A missing source
+is created for `Binds`, and for `Mounts` with `CreateMountpoint`. `StopTimeout: -1` waits for a year.
+
+A container uses the cluster's or the node's image of that name; if there is none, `docker` pulls it with your login.
+Its health is only reported: an unhealthy container keeps running, and keeps its ports and DNS names.
+
+A single container's `Config` and `HostConfig` are as the client sent them, with the defaults of the image. They have
+neither Covey's variables nor the labels `com.docker.swarm.*`. `NetworkMode` stays when networks are connected later.
+Values changed by `covey update` replace those that were sent. In Docker's `update`, 0 leaves a value unchanged, except
+that a `PidsLimit` of 0 removes the limit.
+"""
 
 from collections.abc import Callable, Sequence
 from typing import Any, Literal

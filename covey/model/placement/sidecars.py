@@ -2,6 +2,18 @@
 
 A service names another service (`TaskSpec.network_of`), and both have one replica. A one-off task may join any task; the
 managers note its slot (`OneOff.joined`). `Task.owner_id` is the task that a sidecar's task has been given.
+
+* `network_mode: container:NAME` works if a service of the same stack has that `container_name`.
+* A new task of the owner starts all its sidecars again, whatever their restart policy, and even if they had completed.
+  Without its owner, a sidecar waits until a service of that name exists again.
+* If a new or changed sidecar does not fit on the owner's node, both restart on one that suits them; if there is none,
+  the sidecar waits. Each has its own data wait.
+* A rollback keeps an owner that was set by hand, is privileged or has `NET_ADMIN`, and is refused if the earlier
+  revision cannot be a sidecar. A deploy is refused if its files lack an owner that was set by hand, or that a rollback
+  has kept.
+* An owner that is privileged or has `NET_ADMIN` may be a VPN, so it needs `dns`, unless it has the network of its node.
+* `docker run` can join only containers on its own node. With `--restart`, a one-off task starts again with the
+  container or replica that it joined. `covey run --like SIDECAR` runs in the owner's network.
 """
 
 import shlex

@@ -2,6 +2,15 @@
 
 The number of replicas of an autoscaled service is that in its current revision, which the leader changes in place
 (`manager.autoscaler`). So a scaling makes no revision, and no new version of the service.
+
+* The update that turns autoscaling on keeps the count, unless `--replicas` or a Docker client asks for more. `docker
+  service scale` warns, and changes nothing.
+* `replicas` in a stack file applies only when the service is created, or if it is 0. If a 0 came from the file, a
+  deploy without that line resumes autoscaling.
+* `docker stack deploy` leaves a service at 0 only if the file has no `replicas`, because a number in the file cannot be
+  told from a `docker service scale`.
+* While canaries wait for promotion, the settings of the old revision apply.
+* For the default data wait, an autoscaled service counts as having `min` replicas.
 """
 
 from collections.abc import Callable

@@ -1,4 +1,8 @@
-"""The instants of a schedule. Pure, but for the host's files of time zones."""
+"""The instants of a schedule. Pure, but for the host's files of time zones.
+
+Fields take `*`, lists, ranges and steps. A step starts again with each hour, day or month, so `*/90` for minutes is
+refused. When the clocks change, a schedule with `*` for the minute or hour keeps its interval in elapsed time.
+"""
 
 from collections.abc import Iterator
 from datetime import UTC, datetime, tzinfo

@@ -2,6 +2,10 @@
 
 Docker's API knows only files. There a variable is the file `docker_target`, and the label names those that are variables.
 No error shows a value, or a part of one.
+
+The data is not trimmed; a single line that ends with a newline gets a warning. The secret overrides a variable of the
+image, and the service cannot set one of the same name. A secret can be given twice, as a file and as a variable;
+`--secret-rm` removes both. A target that is taken off the label becomes a file again.
 """
 
 import re

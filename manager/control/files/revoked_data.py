@@ -1,6 +1,9 @@
 """Remembers keyed hashes of the revoked data of a secret or config, so that a deploy does not bring it back.
 
 They stand beside the data of the newest version, which only managers see. Each secret has its own random key.
+
+There are no hashes of versions that were deleted earlier, or revoked before 0.7.0. A deploy that would replace the
+version that `--revoke` left is then refused. `covey secret update` uses revoked data again on purpose.
 """
 
 import hmac

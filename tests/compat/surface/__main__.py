@@ -45,7 +45,7 @@ def main(check: bool) -> int:
         *commands.items(),
         *answers.items(),
         *messages.items(),
-        *python_api.items(python_api.PAGE.read_text()),
+        *python_api.items(python_api.section()),
     }
     gone = sorted(each for each in listed - now if each.removesuffix(", required") not in now)
     new, demanded = sorted(now - listed), demands(listed, now)

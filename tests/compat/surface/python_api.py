@@ -1,4 +1,4 @@
-"""The Python names that are public, derived from the page of the client.
+"""The Python names that are public, derived from the manual's section on the client.
 
 * What the page imports, or names with its module, and all errors.
 * The types of `MODULES` that these take and return, and those of their fields and properties.
@@ -19,10 +19,16 @@ import covey.errors
 from covey.client.remote_address import RemoteAddress
 from covey.wire.channel import Channel
 
-PAGE = Path(__file__).parents[3] / "docs/reference/python-client.md"
+PAGE = Path(__file__).parents[3] / "docs/reference/interfaces.md"
 MODULES = ("covey.client", "covey.errors", "covey.model")
 
 _IMPORTED_FOR_ANNOTATIONS = {"Channel": Channel, "RemoteAddress": RemoteAddress}
+
+
+def section() -> str:
+    """Return the part of the page that is about the client. The words of its other sections make nothing public."""
+    _, text = PAGE.read_text().split("\n## The Python client\n")
+    return text.partition("\n## ")[0]
 
 
 def items(page: str) -> Iterator[str]:

@@ -1,23 +1,21 @@
-"""The example of docs/reference/python-client.md runs, and prints what the page says."""
+"""The Python example of docs/reference/interfaces.md runs, and prints what the page says."""
 
 import os
 import re
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
+from tests.compat.surface import python_api
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.waiting import TIMEOUT_S
 
 pytestmark = pytest.mark.root
 
-PAGE = Path(__file__).parents[3] / "docs/reference/python-client.md"
-
 
 def test_the_example_creates_scales_and_removes_a_service(dev: DevCluster) -> None:
-    program, printed = re.findall(r"(?ms)^```(?:python|text)\n(.*?)^```", PAGE.read_text())
+    program, printed = re.findall(r"(?ms)^```(?:python|text)\n(.*?)^```", python_api.section())
     done = subprocess.run(
         [sys.executable, "-W", "error", "-c", program, f"{dev.web}:1"],
         env=os.environ | {"COVEY_HOST": f"unix://{dev.paths.socket('m1')}"},
