@@ -144,7 +144,7 @@ class CheckedVolumes(CopyingVolumes):
         if self._unstamped or any(each.retirement for name in names for each in told.named(name)):
             self.changed.set()
 
-    async def raise_stamp(self, name: str) -> VolumeMark:
+    async def raise_stamp(self, name: str, step: int = 1) -> VolumeMark:
         """Raise the stamp of a directory if it has no fault, and return its mark. The next report has it."""
 
         def raised(directory: ReportedVolume | None) -> VolumeMark | None:
@@ -153,7 +153,7 @@ class CheckedVolumes(CopyingVolumes):
             if volume is None or volume.is_remote or directory is None or fault_of(volume, directory):
                 return None
             mark = self._next_mark(directory) or directory.mark
-            return replace(mark, stamp=mark.stamp + 1) if mark and mark.id == volume.id else None
+            return replace(mark, stamp=mark.stamp + step) if mark and mark.id == volume.id else None
 
         return await asyncio.to_thread(self._records.change_mark, name, raised)
 

@@ -169,6 +169,7 @@ def _reported(entry: TrashedFiles) -> ReportedTrash:
         is_pinned=note.is_marked,
         is_permanent=note.pinned,
         volume_id=note.volume_id,
+        mark=note.files_mark,
     )
 
 

@@ -58,10 +58,11 @@ class VolumeRecord(Struct, frozen=True):
     `emptied_ns` is when it last began anew because its directory had vanished. It was no longer `used` then.
     `generation_ns` is when it last got another directory, and always rises. Those that it has left keep a lower one.
     It has a `mark` once the managers have told its id, and gets `next_mark` if the restore under way is completed.
+    `source` and `next_source` go with those: the mark that the files had, if they come from the trash.
     While it is `used`, but nothing was written to it, `untouched` is the fingerprint of its files (`io/change_times.py`).
     `made_for` is SERVICE:PATH of the mount for which an anonymous volume was created.
 
-    The last fields count only in the copy that outlives the volume's disk. `is_mount`: its directory was a mount point.
+    Three fields count only in the copy that outlives the volume's disk. `is_mount`: its directory was a mount point.
     `identity` is the `file_identity` of that directory. `is_lost`: it was found missing, and has not come back.
     """
 
@@ -81,6 +82,8 @@ class VolumeRecord(Struct, frozen=True):
     is_mount: bool = False
     identity: str = ""
     is_lost: bool = False
+    source: VolumeMark | None = None
+    next_source: VolumeMark | None = None
 
     @property
     def anonymous(self) -> bool:

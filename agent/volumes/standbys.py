@@ -41,7 +41,9 @@ from covey.model.quantity import data_size
 from covey.model.volumes import is_volume_name
 from covey.trash.entries import TrashKind, TrashNote, check_entry_id
 from covey.trash.folders import FILES, is_disk_full
+from covey.v1 import objects_pb2
 from covey.v1 import standbys_pb2 as pb
+from covey.wire.codec import to_message
 
 from . import old_managers
 from .disk_forecast import DiskForecast, fixed_reserve
@@ -103,6 +105,8 @@ class Standbys:
                 found.snapshot_id, found.equal_at_ns = standby.snapshot_id, standby.equal_at_ns
                 found.source_node_id, found.stamp_ns = standby.source_node_id, standby.note.stamp_ns
                 found.promoted = self._volumes.is_promoted(name, standby.note.data_id)
+                if standby.mark is not None:
+                    found.mark.CopyFrom(to_message(standby.mark, objects_pb2.VolumeMark))
         return held
 
     async def write_times(self) -> None:
@@ -282,6 +286,7 @@ class Standbys:
             request.snapshot_id,
             dict[str, CommittedSnapshot](),
         )
+        marks = marks_in(request.marks)
         for name, expected in request.expected.items():
             old = standbys.get(name)
             if (old.snapshot_id if old else "") not in (expected, id):
@@ -289,7 +294,7 @@ class Standbys:
             note = self._require_held(name, id)[id]
             is_promoted = self._volumes.is_promoted(name, note.data_id)
             facts = request.equal_at_ns, request.source_node_id, tuple(request.images)
-            new[name] = CommittedSnapshot(id, note, *facts, is_promoted)
+            new[name] = CommittedSnapshot(id, note, *facts, is_promoted, marks.get(name))
         changed = [name for name in new if name not in standbys or standbys[name].snapshot_id != id]
         for name in changed:
             if name in standbys and standbys[name].note.data_id != new[name].note.data_id:

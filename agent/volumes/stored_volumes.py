@@ -36,7 +36,7 @@ from covey.model.objects import VolumeMark
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.model.volumes import bound_directory, mounted_type
-from covey.trash.entries import TrashKind
+from covey.trash.entries import TrashKind, TrashNote
 from covey.trash.folders import names_in
 
 from .io.trash import Trash
@@ -406,9 +406,9 @@ class StoredVolumes:
                             "moved to the trash; restore into another volume"
                         )
                     fill = partial(self._stages.fill_from_trash, volume, entry)
-                    labels, mark = (note.labels, note.mark) if is_same else (None, None)
+                    labels = note.labels if is_same else None
                     warnings = await self._replace_files(
-                        volume, fill, uses, cause, unwritten=note.unwritten, labels=labels, trashed=mark
+                        volume, fill, uses, cause, unwritten=note.unwritten, labels=labels, trashed=note
                     )
                 await self._trash.delete(entry, f"copied to volume {name}")  # unless it was renamed
                 return warnings
@@ -424,19 +424,21 @@ class StoredVolumes:
         unwritten: bool = False,
         labels: Mapping[str, str] | None = None,
         mark: VolumeMark | None = None,
-        trashed: VolumeMark | None = None,
+        trashed: TrashNote | None = None,
     ) -> Sequence[str]:
         """Replace a volume's files by those that `fill` puts into the stage. Returns warnings.
 
         The old files go to the trash if there is a `cause` and the volume has no options. With `is_backup`, the record of
         the volume notes a restore; the target of a move gets no such note. `unwritten`: the new files are a backup's.
-        `labels` come with the files. For the marks, see `_restored_mark`.
+        `labels` come with the files. `trashed` is their note in the trash. For `mark`, see `_restored_mark`.
         """
         name = volume.name
+        note = trashed if trashed and trashed.name == name else TrashNote()
 
         def plan() -> str:
             if is_backup:
-                self._records.begin_restore(name, self._restored_mark(name, mark, trashed))
+                own = note.mark if note.kind is TrashKind.VOLUME else None
+                self._records.begin_restore(name, self._restored_mark(name, mark, own), note.files_mark)
             return plan_exchange(self._trash, self._volumes, self._records.read(name) or volume, cause)
 
         await self._resume(name)

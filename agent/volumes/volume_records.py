@@ -176,12 +176,12 @@ class VolumeRecords:
             created_ns=volume.created_ns,
             mark=volume.mark or VolumeMark("", volume.restored_ns, stamp),
             stack=stack_of(volume.labels),
+            source=volume.source,
         )
 
     def _compared(self, volume: VolumeRecord | None) -> ReportedVolume | None:
-        if volume is None:
-            return None
-        return replace(self._identify(volume), lost=self._losses.is_lost(volume.name, volume))
+        is_lost = volume is not None and self._losses.is_lost(volume.name, volume)
+        return None if volume is None else replace(self._identify(volume), lost=is_lost)
 
     def identify(self, name: str) -> ReportedVolume | None:
         """Describe a directory as far as comparisons need it; None if there is none."""
@@ -370,7 +370,9 @@ class VolumeRecords:
             data.with_name(UNFILLED).unlink(missing_ok=True)
             return vanished
 
-    def begin_restore(self, name: str, mark: VolumeMark | None = None) -> None:
+    def begin_restore(
+        self, name: str, mark: VolumeMark | None = None, source: VolumeMark | None = None
+    ) -> None:
         """Note that the files of a volume are about to be exchanged for those that get this mark.
 
         Until `end_restore`, the files do not show whether the volume is used. So that is determined now, and recorded.
@@ -380,21 +382,19 @@ class VolumeRecords:
                 used = volume.used
                 with suppress(Unavailable):  # the directory is mounted on demand (autofs), and not now
                     used = self._reported(name, volume, mounted_types()).used
-                self._write(
-                    self._directory_of(name), replace(volume, used=used, restoring=True, next_mark=mark)
-                )
+                begun = replace(volume, used=used, restoring=True, next_mark=mark, next_source=source)
+                self._write(self._directory_of(name), begun)
 
     def end_restore(self, name: str, *, completed: bool) -> None:
         """Note the end of a restore. If it was not `completed`, the volume still has its old files."""
         with self._lock:
             if (volume := self.read(name)) is not None:
                 if completed:
-                    volume = replace(
-                        volume, used=True, restored_ns=max(time.time_ns(), volume.restored_ns + 1)
-                    )
+                    restored_ns = max(time.time_ns(), volume.restored_ns + 1)
+                    volume = replace(volume, used=True, restored_ns=restored_ns, source=volume.next_source)
                     volume = replace(volume, mark=volume.next_mark or volume.mark, untouched="")
                     volume = self._losses.remember(name, volume, mounted_types())
-                ended = replace(volume, restoring=False, next_mark=None)
+                ended = replace(volume, restoring=False, next_mark=None, next_source=None)
                 self._write(self._directory_of(name), ended, has_new_files=completed)
 
     def relabel(self, name: str, labels: Mapping[str, str]) -> None:

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
-from covey.model.backups import Backup, SeriesEntry, slot_name, time_text
+from covey.model.backups import Backup, SeriesEntry, is_later, slot_name, time_text
 from covey.model.names import listed
 from covey.model.quantity import counted, data_size
 
@@ -137,12 +137,13 @@ def dump_or_files(all_series: Sequence[SeriesEntry]) -> list[SeriesEntry]:
         last, slot, ids = dump.backups[-1], slot_name(dump.source), dump.source.lineages
         of_slot = (e for e in all_series if e.backups and e.source.volume and slot_name(e.source) == slot)
         files = [(each, newest_backup(each)) for each in of_slot if each.source.lineage in ids]
-        since_ns = last.at_ns + (limits.backup_time_limit_ns if len(ids) > 1 and not last.database else 0)
+        is_unknown = len(ids) > 1 and not last.database
+        since = Backup(at_ns=last.at_ns + limits.backup_time_limit_ns) if is_unknown else last
         whole = (e for _, e in files if e.consistent and not (e.partial or e.lacks_database))
-        if sum(each.at_ns > since_ns for each in whole) == len(ids):
+        if sum(is_later(each, since) for each in whole) == len(ids):
             left_out.add(dump.name)
         else:
-            older = (each.name for each, backup in files if backup.consistent or backup.at_ns < last.at_ns)
+            older = (each.name for each, backup in files if backup.consistent or is_later(last, backup))
             left_out.update(set(older) - set(last.beside))
     return [each for each in all_series if each.name not in left_out]
 
@@ -157,7 +158,7 @@ def _continues_in_another(series: SeriesEntry, others: Sequence[SeriesEntry]) ->
     return not source.volume and any(
         replace(each.source, lineage=source.lineage) == source
         and set(each.source.lineages) < set(source.lineages)
-        and each.backups[-1].at_ns > series.backups[-1].at_ns
+        and is_later(each.backups[-1], series.backups[-1])
         for each in others
     )
 
@@ -195,7 +196,7 @@ def _saved_beside(
             continue
         if not by_id:
             _check_readable(series, f"to restore only the dump, specify {dump.series.name}:{dump.backup.id}")
-        later = [each for each in series.backups if by_id and each.at_ns >= dump.backup.at_ns]
+        later = [each for each in series.backups if by_id and not is_later(dump.backup, each)]
         found += [
             ChosenBackup(series, each)
             for each in later[:1] or ([newest_backup(series)] if series.backups else [])

@@ -17,7 +17,7 @@ _WARNINGS_MAX, _WARNING_CHARS_MAX = 20, 400
 _NUMBER = re.compile(r"[0-9]{1,19}")
 _PROTECTION = re.compile(r"([0-9a-f]+):([0-9]{1,10}):([a-z-]+)")
 _MARK = re.compile(r"([0-9a-z]+):([0-9]{1,19}):([0-9]{1,19})")
-_COUNTER_MAX = 2**62  # a generation or a stamp must leave room for raising it
+COUNTER_MAX = 2**62  # a generation or a stamp must leave room for raising it
 
 
 def tags_of(backup: Backup) -> list[str]:
@@ -69,7 +69,7 @@ def backup_of(id: str, at_ns: int, tags: Sequence[str], repository: int = 0) -> 
         covers=tuple(value for key, value in pairs if key == "covers"),
         warnings=bounded_warnings(value for key, value in pairs if key == "warning"),
         task_id=facts.get("task", ""),
-        marks=tuple(each for each in marks if max(each.generation, each.stamp) < _COUNTER_MAX),
+        marks=tuple(each for each in marks if max(each.generation, each.stamp) < COUNTER_MAX),
         keeps_through=_number(facts.get("keeps-through", "")),
     )
 

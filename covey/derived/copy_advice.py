@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from covey.model.objects import Advice, Service, Volume
 from covey.model.states import VolumeFault, VolumeState
 from covey.model.stored_objects import StoredObjects
+from covey.model.volume_history import VolumeHistory
 
 from .known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
 from .lost_data import is_lost_node, left_by, recover_advice, services_needing
@@ -16,9 +17,12 @@ _WAYS_MAX = 3
 
 def survivors(known: KnownCopies, volume: Volume) -> list[KnownCopy]:
     """List the copies that can bring back the data of a volume which is lost or left behind, the best first."""
+    ancestors = VolumeHistory(volume).ancestors
     if volume.state is VolumeState.OLD:
         found = [
-            e for e in known.of_volume(volume.name) if volume.id in (e.id, e.owner_id) or _is_stray(known, e)
+            e
+            for e in known.of_volume(volume.name)
+            if e.id == volume.id or e.owner_id in ancestors or _is_stray(known, e)
         ]
     else:  # what is on a node that is down returns only together with the volume
         found = [
@@ -29,8 +33,9 @@ def survivors(known: KnownCopies, volume: Volume) -> list[KnownCopy]:
     if (
         volume.fault is VolumeFault.GONE_BACK
     ):  # even its present files are newer than those of an earlier volume
-        found = [e for e in found if e.owner_id == volume.id or e.latest_ns >= volume.meta.created_at_ns]
-    own = [e for e in found if e.kind in BACKUP_KINDS and e.owner_id == volume.id and not e.obstacle]
+        found = [e for e in found if e.owner_id in ancestors or e.latest_ns >= volume.meta.created_at_ns]
+    backups = (e for e in found if e.kind in BACKUP_KINDS and not (e.obstacle or e.is_removed))
+    own = [each for each in backups if each.owner_id in ancestors]
     recovery = _recovery(known, volume) if own else None
     return [replace(each, advice=recovery) if recovery and each in own else each for each in found]
 
@@ -55,15 +60,17 @@ def _recovery(known: KnownCopies, volume: Volume) -> Advice | None:
 
 
 def best_ways(copies: Sequence[KnownCopy]) -> list[KnownCopy]:
-    """Select the copies to offer: down to the first that can be reached and is of a known moment.
+    """Select the copies to offer: down to the first that can be reached and whose age is known.
 
-    Pinned ones may have writes that all others lack, so they are offered too. Of too many, the best one that can be
+    Those with writes that the better ones lack are offered too. Of too many, the best one that can be
     reached is never left out.
     """
     named = list[KnownCopy]()
     for each in (each for each in copies if each.advice is not None):
-        has_enough = any(other.is_at_hand and other.at_ns for other in named)
-        if not has_enough or (each.is_pinned and not each.is_removed):
+        has_enough = any(other.is_at_hand and (other.at_ns or other.mark) for other in named)
+        if not has_enough or (
+            (each.is_pinned or each.has_own_writes) and not (each.is_removed or each.is_covered)
+        ):
             named.append(each)
     shown, rest = named[:_WAYS_MAX], named[_WAYS_MAX:]
     if not any(each.is_at_hand for each in shown):
@@ -77,7 +84,13 @@ def ways_back(view: StoredObjects, volume: Volume) -> list[Advice]:
     return list(dict.fromkeys(each.advice for each in ways if each.advice))
 
 
-def newer_copies(copies: Sequence[KnownCopy], at_ns: int) -> list[KnownCopy]:
-    """Select the copies that may be newer than a moment, unless a better one stands for them."""
-    newer = (each for each in copies if each.latest_ns > at_ns and each.advice and not each.is_removed)
+def newer_copies(copies: Sequence[KnownCopy], taken: KnownCopy) -> list[KnownCopy]:
+    """Select the copies that may be newer than one that is to be taken, unless a better one stands for them."""
+
+    def may_be_newer(copy: KnownCopy) -> bool:
+        if copy.mark and taken.mark and copy.history_id == taken.history_id:
+            return copy.position > taken.position
+        return copy.latest_ns > taken.at_ns
+
+    newer = (each for each in copies if each.advice and not each.is_removed and may_be_newer(each))
     return [each for each in newer if not any(other.stands_for(each) for other in copies)]

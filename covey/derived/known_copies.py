@@ -1,97 +1,58 @@
 """Lists all known copies of a volume's data, and ranks them ([ADR 72](../../docs/adr/0072-one-list-of-copies.md)).
 
 Recovery, the removal of nodes, the cleanup and all advice read this list. It follows the volume's name, never a
-service. An entry's `owner_id` says which of the volumes with that name it has the data of.
+service. An entry's `owner_id` says which of the volumes with that name it has the data of. `copy_ranking` orders it.
 """
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from enum import StrEnum
 from functools import cached_property
+from itertools import islice
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from covey import limits
 from covey.model.binding_owners import services_of
-from covey.model.chosen_backups import best_backup_ns, is_replaced, series_with
+from covey.model.chosen_backups import best_backup_ns, is_replaced
 from covey.model.node_names import NodeNames
 from covey.model.nodes.node_troubles import DOWN
-from covey.model.objects import Advice, BackupSeries, Binding, Cluster, Node, Service, SpareCopy, Volume
-from covey.model.standbys import is_complete
+from covey.model.objects import (
+    Advice,
+    BackupSeries,
+    Binding,
+    Cluster,
+    Node,
+    Service,
+    SpareCopy,
+    Volume,
+    VolumeMark,
+)
+from covey.model.standbys import StandbyStatus, is_complete
 from covey.model.states import AdviceKind, NodeState, OperationKind, VolumeFault, VolumeState
 from covey.model.stored_objects import StoredObjects
+from covey.model.volume_history import Point, Relation, VolumeHistory
+from covey.model.volume_marks import mark_of
 from covey.model.volume_states import has_directory
 from covey.model.volumes import is_folder
 
+from .copy_ranking import BACKUP_KINDS, UNDER_WAY, CopyKind, KnownCopy, best_first, with_cover
 from .lost_data import recover_advice, volumes_of_slot, writing_slots
+from .related import related
 
+__all__ = [
+    "BACKUP_KINDS",
+    "PINNED_FOR_GOOD",
+    "CopyKind",
+    "KnownCopies",
+    "KnownCopy",
+    "current_volumes",
+    "down_at_ns",
+    "is_out_of_reach",
+    "is_up",
+]
 
-class CopyKind(StrEnum):
-    """Where a known copy is kept."""
-
-    CURRENT = "current"
-    OLD = "old"
-    STANDBY = "standby"
-    TRASH = "trash"
-    BACKUP = "backup"
-    DUMP = "dump"
-
-
-BACKUP_KINDS = (CopyKind.BACKUP, CopyKind.DUMP)
-UNDER_WAY = "it is not in the trash yet"
 PINNED_FOR_GOOD = "unknown"
-"""A pin that names no volume, so that only the user ends it."""
-
-
-class KnownCopy(Struct, frozen=True):
-    """One copy of a volume's data. `id` is that of the stored object, and `place` the name of its node or its series.
-
-    Its files are of the moment `at_ns`. If that is 0, they are the present ones (`is_live`), or of an unknown moment
-    that is not after `before_ns`. `obstacle` says why it cannot be reached, and `advice` brings it back.
-    Only the answers of managers have that as a `command`.
-
-    `owner_id` is the volume whose data it has, if that is known. `is_removed`: the user has removed or replaced
-    that data. `is_doubtful`: it may lack writes from before its moment. `is_pinned`: it does not expire in its trash.
-    `also_takes`: the other volumes that the advice takes from that node too.
-    """
-
-    id: str = ""
-    volume: str = ""
-    kind: str = ""
-    place: str = ""
-    node_id: str = ""
-    at_ns: int = 0
-    before_ns: int = 0
-    obstacle: str = ""
-    command: str = ""
-    owner_id: str = ""
-    is_live: bool = False
-    is_removed: bool = False
-    is_doubtful: bool = False
-    is_pinned: bool = False
-    also_takes: tuple[str, ...] = ()
-    advice: Advice | None = None
-
-    @property
-    def latest_ns(self) -> int:
-        """The latest moment that its files can be of."""
-        return self.at_ns or self.before_ns
-
-    @property
-    def is_at_hand(self) -> bool:
-        """Whether it can be reached, now or as soon as its node has put it into the trash."""
-        return self.obstacle in ("", UNDER_WAY)
-
-    def outranks(self, other: "KnownCopy") -> bool:
-        """Tell whether it is certainly the newer one. Moments come from several clocks, so close ones decide nothing."""
-        if self.is_removed or self.is_doubtful or other.is_live:
-            return False
-        return self.is_live or self.at_ns > other.latest_ns + limits.copy_moments_apart_ns
-
-    def stands_for(self, other: "KnownCopy") -> bool:
-        """Tell whether it is certainly newer, and can be had."""
-        return self.is_at_hand and self.outranks(other)
+"""A pin that names no volume, so that only the user ends it. It is for entries whose history is not known."""
 
 
 def down_at_ns(node: Node | None) -> int:
@@ -117,41 +78,43 @@ def current_volumes(view: StoredObjects, name: str) -> Sequence[Volume]:
     return KnownCopies(view).current(name)
 
 
-def is_back(view: StoredObjects, spare: SpareCopy) -> bool:
-    """Tell whether the volume that an entry is pinned for is in use, and can be reached again."""
-    volume = view.get(Volume, spare.pinned_for)
-    return volume is not None and volume.state is VolumeState.READY and not is_out_of_reach(view, volume)
-
-
-def has_replaced_files(view: StoredObjects, volume: Volume, equal_at_ns: int = 0) -> bool:
-    """Tell whether a standby still has the files that a user has replaced by a backup. That one is better then."""
-    if volume.standby is None or (equal_at_ns or volume.standby.equal_at_ns) >= volume.standby.replaced_ns:
-        return False
-    return any(each.chosen_id for each in series_with(view.all(BackupSeries), volume.id))
+def directory_mark(volume: Volume, reported: VolumeMark | None = None) -> VolumeMark | None:
+    """Say how far the files of a directory go that is no longer in use. `reported` is what its node says."""
+    mark = reported or volume.files or mark_of(volume)
+    return replace(mark, stamp=mark.stamp + volume.was_in_use) if mark.stamp else None
 
 
 class KnownCopies:
-    """The list, for one state of the cluster. It reads only the store.
+    """The list, for one state of the cluster. It reads only the store, and each part of that once.
 
-    The store has the time of a standby only as of its last transition or pause. `equal_at` may have later ones, by the
-    ids of their volumes.
+    The store has the time and the mark of a standby only as of its last transition or pause. `standbys` may have later
+    ones, by the ids of their volumes. A moment after `now_ns` counts as unknown, so that it never wins.
     """
 
-    def __init__(self, view: StoredObjects, equal_at: Mapping[str, int] | None = None) -> None:
-        self.view, self._equal_at = view, equal_at or {}
+    def __init__(
+        self, view: StoredObjects, standbys: Mapping[str, StandbyStatus] | None = None, now_ns: int = 0
+    ) -> None:
+        self.view, self._standbys, self._now_ns = related(view), standbys or {}, now_ns
+        self._lists, self._currents = dict[str, list[KnownCopy]](), dict[str, dict[str, Volume]]()
+        self._owned = defaultdict[tuple[str, str], list[tuple[int, KnownCopy]]](list)  # by name and owner
+        self._histories = dict[str, dict[str, VolumeHistory]]()
 
     def of_volume(self, name: str) -> list[KnownCopy]:
         """List all copies of the volumes with this name, the best first."""
-        volumes, current = self._volumes.get(name, ()), self.current(name)
-        written = [each for each in volumes if each.is_written or each.fault is VolumeFault.GONE_BACK]
-        found = [
-            *(self._current(each) for each in written if each in current),
-            *(self._old(each, current) for each in written if each not in current and has_directory(each)),
-            *(self._standby(each) for each in volumes if is_complete(each)),
-            *(self._spare(each, current) for each in self._spares.get(name, ())),
-            *(self._backup(name, each, current) for each in self._series.get(name, ())),
-        ]
-        return _best_first(found)
+        if name not in self._lists:
+            volumes, current = self._volumes.get(name, ()), self._by_id(name)
+            written = [each for each in volumes if each.is_written or each.fault is VolumeFault.GONE_BACK]
+            found = (
+                *(self._current(each) for each in written if each.id in current),
+                *(self._old(each) for each in written if each.id not in current and has_directory(each)),
+                *(self._standby(each) for each in volumes if is_complete(each)),
+                *map(self._spare, self._spares.get(name, ())),
+                *(self._backup(name, each) for each in self._series.get(name, ())),
+            )
+            self._lists[name] = list(map(self._judged, with_cover(best_first(found), self._locate)))
+            for place, each in enumerate(self._lists[name]):
+                self._owned[name, each.owner_id].append((place, each))
+        return list(self._lists[name])
 
     def beside(self, volume: Volume) -> list[KnownCopy]:
         """List the other copies of a volume's data, the best first.
@@ -159,27 +122,123 @@ class KnownCopies:
         For the only current volume of a name, that is all of them. Others have their own, and those of the volumes
         whose place they have taken.
         """
-        own = {volume.id, *(each.replaced_id for each in self._bindings.get(volume.id, ()))} - {""}
-        is_only = all(each.id == volume.id for each in self.current(volume.name))
-        found = (each for each in self.of_volume(volume.name) if each.id != volume.id)
-        return _best_first(each for each in found if is_only or each.owner_id in own)
+        name, current = volume.name, self._by_id(volume.name)
+        if len(current) <= (volume.id in current):
+            return [each for each in self.of_volume(name) if each.id != volume.id]
+        formers = {
+            *VolumeHistory(volume).ids,
+            *(each.replaced_id for each in self._bindings.get(volume.id, ())),
+        }
+        own = {volume.id, *(id for id in formers if id and id not in current)}
+        if name not in self._lists:
+            self.of_volume(name)
+        found = sorted((each for id in own for each in self._owned[name, id]), key=lambda each: each[0])
+        return [each for _, each in found if each.id != volume.id]
 
     def current(self, name: str) -> Sequence[Volume]:
         """List the volumes that a name means. If it is not bound, those with data that are not old."""
-        volumes = [each for each in self._volumes.get(name, ()) if each.state is not VolumeState.OLD]
-        return [e for e in volumes if e.id in self._bindings] or [e for e in volumes if e.is_written]
+        return list(self._by_id(name).values())
+
+    def _by_id(self, name: str) -> Mapping[str, Volume]:
+        if name not in self._currents:
+            volumes = [each for each in self._volumes.get(name, ()) if each.state is not VolumeState.OLD]
+            found = [e for e in volumes if e.id in self._bindings] or [e for e in volumes if e.is_written]
+            self._currents[name] = {each.id: each for each in found}
+        return self._currents[name]
+
+    def _current_for(self, name: str, owner_id: str) -> Sequence[Volume]:
+        """Return the current volume that a copy is of; if that is not known, up to two of them."""
+        current = self._by_id(name)
+        own = current.get(self._history(name, owner_id).volume.id)
+        return [own] if own else list(islice(current.values(), 2))
+
+    def pin_of(self, copy: KnownCopy, present: str) -> str:
+        """Return the pin that a copy in a trash needs, if it has the `present` one: the id of a volume, or none."""
+        current = self._current_for(copy.volume, copy.history_id)
+        if len(current) != 1 or self._is_held(copy, present):
+            return present
+        volume = current[0]
+        is_lost = volume.is_written and is_out_of_reach(self.view, volume)
+        is_lacking = copy.history_id == volume.id and self._relation(copy) is not Relation.CONTAINED
+        if (is_lost or is_lacking) and not (copy.is_removed or copy.is_covered):
+            return volume.id
+        return "" if is_lost or volume.state is VolumeState.READY else present
+
+    # --- histories ---
+
+    def placed(self, copy: KnownCopy, backup: str = "") -> KnownCopy:
+        """Say where a copy is in its history, and whether it is discarded. `backup` is as for `VolumeHistory.relation`."""
+        if copy.mark is not None and not copy.mark.stamp:
+            copy = replace(copy, mark=None)
+        if 0 < self._now_ns < copy.latest_ns - limits.copy_moments_apart_ns:
+            copy = replace(copy, at_ns=0, before_ns=0)
+        history, point = self._locate(copy)
+        is_discarded = copy.kind != CopyKind.CURRENT and history.relation(point, backup) is Relation.DISCARDED
+        copy = replace(copy, history_id=history.volume.id, epoch=history.epoch(point.branch))
+        return replace(copy, is_removed=copy.is_removed or is_discarded)
+
+    def _history(self, name: str, id: str) -> VolumeHistory:
+        """Return the history that has a volume: that of a current one, if possible. Without an id, the only one's."""
+        if name not in self._histories:
+            current = self._by_id(name)
+            others = (each for each in self._volumes.get(name, ()) if each.id not in current)
+            own = {id: VolumeHistory(each) for id, each in current.items()}
+            histories = (*map(VolumeHistory, sorted(others, key=lambda each: len(each.forks))), *own.values())
+            self._histories[name] = {id: each for each in histories for id in each.ids} | own
+            if len(own) == 1:
+                self._histories[name][""] = next(iter(own.values()))
+        return self._histories[name].get(id) or VolumeHistory(Volume(id))
+
+    def _locate(self, copy: KnownCopy) -> tuple[VolumeHistory, Point]:
+        history = self._history(copy.volume, copy.mark.id if copy.mark else copy.owner_id)
+        volume = history.volume
+        if copy.kind == CopyKind.CURRENT:
+            return history, Point((volume.id, volume.generation))
+        first_id = volume.forks[0].left.id if volume.forks else volume.id
+        return history, history.point(copy.owner_id or first_id, copy.mark, copy.latest_ns)
+
+    def _relation(self, copy: KnownCopy) -> Relation:
+        history, point = self._locate(copy)
+        return history.relation(point)
+
+    def _is_held(self, copy: KnownCopy, pin: str) -> bool:
+        """Tell whether a pin is for a volume that no current one knows of. Only the user ends it."""
+        current = self._by_id(copy.volume)
+        is_foreign = copy.history_id not in current and pin not in current
+        return pin == PINNED_FOR_GOOD or (bool(pin) and is_foreign)
+
+    def _judged(self, copy: KnownCopy) -> KnownCopy:
+        """Say whether a copy has writes of its own.
+
+        What an empty start has left has its own problem, which people can accept. Files of an unknown origin may be
+        from any copy that is still in place.
+        """
+        spare = self.view.get(SpareCopy, copy.id)
+        pin = spare.pinned_for if spare else ""
+        if pin == PINNED_FOR_GOOD:
+            return replace(copy, is_covered=False, has_own_writes=not copy.is_removed)
+        if copy.is_removed or copy.is_covered or copy.kind == CopyKind.CURRENT:
+            return copy
+        if copy.history_id not in self._by_id(copy.volume):
+            return replace(copy, has_own_writes=self._is_held(copy, pin))
+        lacks = {
+            Relation.DIVERGED: spare or not copy.is_doubtful,
+            Relation.APART: copy.is_pinned,
+            Relation.LEFT: pin,
+        }
+        return replace(copy, has_own_writes=bool(lacks.get(self._relation(copy))))
 
     def twin_of(self, volume: Volume) -> Volume | None:
         """Find the directory of another node that has all that is known of a volume which is out of reach.
 
         A host that has joined again is a new node with such directories.
         """
-        others = self._volumes.get(volume.name, ()) if is_out_of_reach(self.view, volume) else ()
-        found = (
-            e for e in others if e.origin == volume.id and e.state is VolumeState.OLD and not e.retirement
-        )
-        as_new = (e for e in found if e.generation >= volume.generation and e.stamp >= volume.stamp)
-        return next((each for each in as_new if not is_out_of_reach(self.view, each)), None)
+        return next((e for e in self._volumes.get(volume.name, ()) if self._is_twin(e, volume)), None)
+
+    def _is_twin(self, other: Volume, volume: Volume) -> bool:
+        is_copy = other.origin == volume.id and other.state is VolumeState.OLD and not other.retirement
+        is_as_new = is_copy and other.generation >= volume.generation and other.stamp >= volume.stamp
+        return is_as_new and is_out_of_reach(self.view, volume) and not is_out_of_reach(self.view, other)
 
     def names(self) -> list[str]:
         """Name the volumes of which anything is stored."""
@@ -204,7 +263,7 @@ class KnownCopies:
         found, work = self._directory(volume, CopyKind.CURRENT), volume.operation
         is_torn = work is not None and work.kind is OperationKind.RESTORE and work.to_node_id == volume.home
         is_whole = not (volume.fault or is_torn)
-        return replace(
+        found = replace(
             found,
             at_ns=down_at_ns(self.view.get(Node, volume.home)) if is_whole else 0,
             advice=found.advice if volume.fault is VolumeFault.GONE_BACK else None,
@@ -212,32 +271,41 @@ class KnownCopies:
             is_live=is_whole and not found.obstacle,
             is_doubtful=not is_whole,
         )
+        return self.placed(found)
 
-    def _old(self, volume: Volume, current: Sequence[Volume]) -> KnownCopy:
+    def _old(self, volume: Volume) -> KnownCopy:
         found, retirement = self._directory(volume, CopyKind.OLD), volume.retirement
+        owner, mark = self._owner(volume.id), None if volume.fault else directory_mark(volume)
+        current = self._current_for(volume.name, owner)
         if retirement is None and (to := self._joined_at(volume.home, current)):
             advice = Advice(AdviceKind.RESTORE_ARCHIVE, volume=volume.name, node_id=to, source=volume.home)
             found = replace(found, advice=replace(advice, stop=self._running(current, to)))
         else:
             found = replace(found, also_takes=self._left_behind(volume.home, current))
-        lost = next((each for each in current if self.twin_of(each) == volume), None)
+        lost = next((each for each in current if self._is_twin(volume, each)), None)
         at_ns = lost and (down_at_ns(self.view.get(Node, lost.home)) or volume.meta.created_at_ns)
-        return replace(
+        found = replace(
             found,
             at_ns=at_ns or volume.left_ns,
             before_ns=volume.meta.updated_at_ns,
-            owner_id=self._owner(volume.id),
+            owner_id=owner,
             is_pinned=retirement is not None and (retirement.is_permanent or bool(retirement.pinned_for)),
-            # Without a moment, it was turned down, or has turned up, as on an old disk.
-            is_doubtful=bool(volume.fault) or not (at_ns or volume.left_ns),
+            # Without a moment or a mark, it was turned down, or has turned up, as on an old disk.
+            is_doubtful=bool(volume.fault) or not (at_ns or volume.left_ns or mark),
+            mark=mark,
         )
+        return self.placed(found)
 
     def _standby(self, volume: Volume) -> KnownCopy:
         assert volume.standby is not None, "it is complete"
-        name, node_id = volume.name, volume.standby.node_id
+        name, node_id, status = volume.name, volume.standby.node_id, self._standbys.get(volume.id)
+        latest = status if status and status.equal_at_ns else volume.standby
         found = self._on_node(f"{volume.id}:standby", name, CopyKind.STANDBY, node_id)
-        at_ns = self._equal_at.get(volume.id) or volume.standby.equal_at_ns
-        is_lost, is_removed = is_out_of_reach(self.view, volume), has_replaced_files(self.view, volume, at_ns)
+        found = replace(found, at_ns=latest.equal_at_ns, mark=latest.mark, owner_id=volume.id)
+        found = self.placed(
+            replace(found, is_removed=not found.mark and found.at_ns < volume.standby.replaced_ns)
+        )
+        is_lost, is_removed = is_out_of_reach(self.view, volume), found.is_removed
         if is_lost and is_removed:
             advice = Advice(AdviceKind.RESTORE_TRASH, volume=name, node_id=node_id)
             found = replace(found, obstacle=found.obstacle or "a recovery puts it into the trash first")
@@ -248,12 +316,13 @@ class KnownCopies:
             advice = Advice(AdviceKind.REVERT, volume=name, node_id=volume.home, stop=stop)
         else:
             advice = Advice(AdviceKind.MOVE, volume=name, node_id=node_id)
-        return replace(found, at_ns=at_ns, advice=advice, owner_id=volume.id, is_removed=is_removed)
+        return replace(found, advice=advice)
 
-    def _spare(self, spare: SpareCopy, current: Sequence[Volume]) -> KnownCopy:
-        node_id, owner = spare.node_id, self._owner(spare.volume_id or spare.source_id or spare.pinned_for)
+    def _spare(self, spare: SpareCopy) -> KnownCopy:
+        node_id, marked_id = spare.node_id, spare.mark.id if spare.mark else ""
+        owner = self._owner(spare.volume_id or spare.source_id or marked_id or spare.pinned_for)
         found = self._on_node(spare.id, spare.name, CopyKind.TRASH, node_id)
-        current = [each for each in current if each.id == owner] or current
+        current = self._current_for(spare.name, owner)
         entries = sorted(each.entry_id for each in (spare, *self._entries_with(spare, current)))
         advice = Advice(
             AdviceKind.RESTORE_TRASH, volume=spare.name, node_id=node_id, source=" ".join(entries)
@@ -265,7 +334,7 @@ class KnownCopies:
             advice = replace(advice, to_node_id=node_id)
             found = replace(found, also_takes=self._left_behind(node_id, in_use))
         stop = () if advice.to_node_id == node_id else self._running(current, advice.to_node_id or node_id)
-        return replace(
+        found = replace(
             found,
             at_ns=spare.files_ns,
             before_ns=spare.removed_ns,
@@ -273,32 +342,48 @@ class KnownCopies:
             advice=replace(advice, stop=stop),
             owner_id=owner,
             is_removed=spare.is_removed,
-            is_doubtful=not (spare.files_ns or spare.is_removed),  # it was turned down, as in `_old`
+            is_doubtful=not (spare.files_ns or spare.is_removed or spare.mark),  # as in `_old`
             is_pinned=spare.is_permanent or bool(spare.pinned_for),
+            mark=spare.mark,
         )
+        return self.placed(found)
 
-    def _backup(self, name: str, series: BackupSeries, current: Sequence[Volume]) -> KnownCopy:
-        owner = next((e.id for e in self._volumes.get(name, ()) if e.id in series.source.lineages), "")
+    def _backup(self, name: str, series: BackupSeries) -> KnownCopy:
+        """Describe the last backup of a series or, if that is discarded, the one that was restored in its place."""
+        volumes = filter(None, (self.view.get(Volume, id) for id in series.source.lineages))
+        owner = next((each.id for each in volumes if each.name == name), "")
+        lineage = owner or dict(zip(series.volumes or [name], series.source.lineages, strict=False)).get(name)
         replaced = [
             each
-            for each in [each for each in current if each.id == owner] or current[:1]
+            for each in self._current_for(name, owner)[:1]
             if each.id in self._bindings and has_directory(each) and is_up(self.view, each.home)
         ]
         addresses = ("", *(each.backups.address for each in self.view.all(Cluster)))
         meant = f"{series.id}:{series.chosen_id}" if is_replaced(series) and series.chosen_id else series.id
-        stop = self._running(replaced, replaced[0].home) if replaced else ()
-        return KnownCopy(
+        last = KnownCopy(
             series.id,
             name,
             CopyKind.BACKUP if series.source.volume else CopyKind.DUMP,
             series.id,
             at_ns=best_backup_ns(series) or series.good_at_ns,
             obstacle="" if series.address in addresses else "it is at an earlier destination",
-            advice=Advice(AdviceKind.RESTORE_BACKUP, source=meant, force=bool(replaced), stop=stop),
             owner_id=owner,
             is_removed=series.is_removed or not best_backup_ns(series),
             is_doubtful=series.is_doubtful,
+            mark=None
+            if is_replaced(series)
+            else next((e for e in series.good_marks if e.id == lineage), None),
         )
+        found = self.placed(last, f"{series.id}:{series.good_id}")
+        forks = self._locate(last)[0].restores if found.is_removed and not series.is_removed else ()
+        for fork, backup in ((each, backup) for each in forks for backup in each.backups):
+            if backup.startswith(f"{series.id}:"):
+                chosen = replace(last, at_ns=fork.parent_ns, mark=fork.parent, is_removed=False)
+                found, meant = self.placed(chosen, backup), backup
+                break
+        stop = self._running(replaced, replaced[0].home) if replaced else ()
+        advice = Advice(AdviceKind.RESTORE_BACKUP, source=meant, force=bool(replaced), stop=stop)
+        return replace(found, advice=advice)
 
     def _on_node(self, id: str, name: str, kind: CopyKind, node_id: str) -> KnownCopy:
         place = self.node_names.shown(node_id)
@@ -410,18 +495,3 @@ class KnownCopies:
             return [series.source.volume] if series.source.volume else series.volumes
         # Managers below feature level 8 have stored these dumps.
         return [each.name for id in series.source.lineages if (each := self.view.get(Volume, id))]
-
-
-def _best_first(copies: Iterable[KnownCopy]) -> list[KnownCopy]:
-    """Order copies by their moments. A backup comes before a standby only if it outranks that."""
-    found = list(copies)
-    standbys = [each for each in found if each.kind == CopyKind.STANDBY and not each.is_removed]
-
-    def rank(copy: KnownCopy) -> tuple[bool, bool, bool, int, str]:
-        at_ns = copy.at_ns if copy.is_doubtful else copy.latest_ns
-        if copy.kind in BACKUP_KINDS or copy.is_doubtful:
-            at_ns = min((at_ns, *(each.at_ns - 1 for each in standbys if not copy.outranks(each))))
-        is_whole = copy.kind == CopyKind.CURRENT and not copy.is_doubtful
-        return copy.is_removed, not copy.is_live, not is_whole, -at_ns, copy.id
-
-    return sorted(found, key=rank)

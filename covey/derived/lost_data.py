@@ -9,9 +9,10 @@ from covey.model.chosen_backups import best_backup_ns
 from covey.model.objects import Advice, BackupSeries, Binding, Cluster, Node, Service, Task, Volume
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import is_complete
-from covey.model.states import AdviceKind, NodeState
+from covey.model.states import AdviceKind, NodeState, VolumeState
 from covey.model.stored_objects import StoredObjects
 from covey.model.updates.stable_revision import stable_revision
+from covey.model.volume_history import VolumeHistory
 from covey.model.volumes import has_members
 
 from .bindings import bound_mounts, counts_as_written, slots_of, written_mounts
@@ -79,6 +80,10 @@ def data_on(view: StoredObjects, node_id: str) -> Iterator[tuple[Service, int, l
 
 
 def _may_have_data(view: StoredObjects, volume: Volume) -> bool:
+    if (
+        volume.state is VolumeState.IN_DOUBT
+    ):  # it may have been written since the state was saved, so its tasks wait
+        return True
     return counts_as_written(view, volume, (each for each in view.all(Task) if each.node_id == volume.home))
 
 
@@ -110,8 +115,14 @@ def is_lost_node(view: StoredObjects, node_id: str) -> bool:
 
 
 def backups_of(view: StoredObjects, volumes: Sequence[Volume]) -> VolumeBackups:
-    """Describe the backups of some volumes. Any service that mounts one may make them."""
-    ids = {each.id for each in volumes}
+    """Describe the backups of some volumes. Any service that mounts one may make them.
+
+    Those of a volume's ancestors count too: until it has its own, they are all that there is of its data.
+    """
+    heirs = {id: each.id for each in volumes for id in VolumeHistory(each).ancestors} | {
+        e.id: e.id for e in volumes
+    }
+    ids = set(heirs)
     addresses = ("", *(each.backups.address for each in view.all(Cluster)))
     series = [
         each
@@ -120,7 +131,7 @@ def backups_of(view: StoredObjects, volumes: Sequence[Volume]) -> VolumeBackups:
     ]
     newest = dict[str, int]()  # by volume
     for each in series:
-        for id in ids.intersection(each.source.lineages):
+        for id in map(heirs.__getitem__, ids.intersection(each.source.lineages)):
             newest[id] = max(newest.get(id, 0), 0 if each.is_partial else best_backup_ns(each))
     return VolumeBackups(
         tuple(each.name for each in volumes if each.id in newest),

@@ -72,6 +72,7 @@ class ReportedVolume(Part, frozen=True):
 
     It is `used` if it has files, and `is_written` unless those are known to be only the image's. `lost`: the node's own
     record of it has a fault. The `mark` has no id until a manager has told one; agents of 0.8.0 send none.
+    `source` is the mark that its files had, if its last restore took them from the trash.
     """
 
     name: str = ""
@@ -85,6 +86,7 @@ class ReportedVolume(Part, frozen=True):
     mark: VolumeMark | None = None
     is_written: bool = False
     stack: str = ""
+    source: VolumeMark | None = None
 
 
 class VolumeVerdict(Part, frozen=True):
@@ -110,6 +112,7 @@ class ReportedTrash(Part, frozen=True):
     is_pinned: bool = False
     is_permanent: bool = False
     volume_id: str = ""
+    mark: VolumeMark | None = None
 
 
 class TrashReport(Part, frozen=True):

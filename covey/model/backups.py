@@ -124,6 +124,24 @@ class SeriesEntry(Struct, frozen=True):
     unreadable: str = ""
 
 
+def is_later(backup: Backup, other: Backup) -> bool:
+    """Tell whether a backup was made after another. Clocks decide only if they have no marks of one volume."""
+    pairs = ((mine, its) for mine in backup.marks for its in other.marks if mine.id == its.id)
+    if (pair := next(pairs, None)) is None:
+        return backup.at_ns > other.at_ns
+    return (pair[0].generation, pair[0].stamp) > (pair[1].generation, pair[1].stamp)
+
+
+def highest_stamp(backup: Backup) -> int:
+    """Return the highest stamp of a backup's volumes; 0 if it has no marks."""
+    return max((each.stamp for each in backup.marks), default=0)
+
+
+def last_good(series: BackupSeries) -> Backup:
+    """Return what the store knows of the last good backup of a series."""
+    return Backup(series.good_id, series.good_at_ns, marks=series.good_marks)
+
+
 def series_name(cluster_id: str, source: BackupSource) -> str:
     """Return the name of a series. Its digest makes it differ between clusters, and between volumes of one name."""
     parts = (cluster_id, source.service, source.place, source.volume, source.lineage)

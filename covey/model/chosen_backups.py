@@ -1,4 +1,7 @@
-"""Which backup of a series counts after a user has gone back to an earlier one (`BackupSeries.chosen_at_ns`). Pure."""
+"""Which backup of a series counts after a restore by release 0.8.0 (`BackupSeries.chosen_at_ns`). Pure.
+
+Later releases store a `Fork` instead.
+"""
 
 from collections.abc import Iterable
 

@@ -1170,6 +1170,31 @@ class VolumeOperation(Part, frozen=True):
     undo: Advice | None = None
 
 
+class VolumeMark(Part, frozen=True):
+    """What a node stores beside the files of a volume, and what calls and backups say of one: see `Volume`."""
+
+    id: str = ""
+    generation: int = 0
+    stamp: int = 0
+
+
+class Fork(Part, frozen=True):
+    """Tasks have gone from the id and generation `left` to those of `to`: see `covey.model.volume_history`.
+
+    The new files were those of the copy `parent`, whose moment is `parent_ns`. It is None if their origin is not known,
+    or if the fork `is_empty`: an empty start. `backups` are those that were restored, as `SERIES:BACKUP`.
+    `discards`: a person has replaced files that could be reached.
+    """
+
+    to: VolumeMark = VolumeMark()
+    left: VolumeMark = VolumeMark()
+    parent: VolumeMark | None = None
+    parent_ns: int = 0
+    backups: tuple[str, ...] = ()
+    discards: bool = False
+    is_empty: bool = False
+
+
 class VolumeStandby(Part, frozen=True):
     """The standby of a volume. `node_id` is empty while no node can keep it. It is not written for each snapshot.
 
@@ -1187,7 +1212,9 @@ class VolumeStandby(Part, frozen=True):
     leaves_at_ns: int = 0
     """While its node has an obstacle: from when another node is to get it."""
     replaced_ns: int = 0
-    """When a user replaced the volume's files, until it has the new ones."""
+    """When a user replaced the volume's files under release 0.8.0, until it has the new ones."""
+    mark: VolumeMark | None = None
+    """That of its files at `equal_at_ns`."""
 
 
 class Volume(Part, frozen=True):
@@ -1228,6 +1255,12 @@ class Volume(Part, frozen=True):
     """The folder of its node, or `VOLUME:/PATH`, whose files it has. No task could write to either since the copy."""
     awaits_dump: bool = False
     """A restore has written it for a dump that is not loaded yet, and nothing has replaced its files since."""
+    forks: tuple[Fork, ...] = ()
+    """How it has come by its files, the oldest first. They include those of the volumes whose place it has taken."""
+    files: VolumeMark | None = None
+    """Of a directory that was left behind or has turned up: it is a copy of another volume, as of this mark."""
+    was_in_use: bool = False
+    """A task had it when its node fell silent, so it may have writes from after its last stamp."""
 
 
 class BindingUser(Part, frozen=True):
@@ -1349,6 +1382,8 @@ class SpareCopy(Part, frozen=True):
     is_permanent: bool = False
     is_leaving: bool = False
     volume_id: Annotated[str, Option(since=9)] = ""
+    mark: Annotated[VolumeMark | None, Option(since=9)] = None
+    """That of its files. What releases up to 0.8.0 have left has none."""
 
 
 class SwitchRestore(Part, frozen=True):
@@ -1592,14 +1627,6 @@ class RouteCertificate(Part, frozen=True):
     wildcard: Annotated[str, Option(since=5)] = ""
 
 
-class VolumeMark(Part, frozen=True):
-    """What a node stores beside the files of a volume, and what calls and backups say of one: see `Volume`."""
-
-    id: str = ""
-    generation: int = 0
-    stamp: int = 0
-
-
 class BackupSource(Part, frozen=True):
     """What a series of backups is of: a volume of a slot or, without `volume`, the dumps of its task.
 
@@ -1672,7 +1699,7 @@ class BackupSeries(Part, frozen=True):
     is_doubtful: Annotated[bool, Option(since=8)] = False
     """Its last good backup has the files of a database that was running, or of a copy that had gone back in time."""
     chosen_at_ns: Annotated[int, Option(since=8)] = 0
-    """Until its next good backup: the moment to which a restore has taken its data back. Later ones are replaced."""
+    """Until its next good backup: the moment to which a restore of release 0.8.0 has taken its data back."""
     chosen_id: Annotated[str, Option(since=8)] = ""
     """The backup of that restore, if it is of this series."""
     stamps: Annotated[tuple[VolumeMark, ...], Option(since=9)] = ()
@@ -1685,6 +1712,8 @@ class BackupSeries(Part, frozen=True):
     """Why it does not stand for its data now: the files are saved in place of the dump, or the dump in place of them."""
     unsaved: Annotated[BackupFinding | None, Option(since=9)] = None
     """Why its last backup lacks a database, with the remedy, and since when its backups do."""
+    good_marks: Annotated[tuple[VolumeMark, ...], Option(since=9)] = ()
+    """Those of its last good backup."""
 
 
 class SentProblem(Part, frozen=True):

@@ -2,7 +2,7 @@
 
 from covey import limits
 
-from .objects import Part, Volume
+from .objects import Part, Volume, VolumeMark
 from .specs import Mount, ServiceSpec
 from .states import MountKind
 from .storage import may_hold_data
@@ -31,6 +31,7 @@ class StandbyStatus(Part, frozen=True):
     no_room: str = ""
     no_other_node: str = ""
     """Why it stays on its node, although another one is to get it."""
+    mark: VolumeMark | None = None
 
 
 def standby_node(volume: Volume) -> str:

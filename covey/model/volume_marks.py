@@ -9,6 +9,13 @@ from .objects import Volume, VolumeMark
 from .states import VolumeFault, VolumeState
 from .volumes import is_folder
 
+SNAPSHOT_STEP = 100_000
+"""By how much a snapshot raises a stamp; all else raises it by one.
+
+The store learns the stamps of snapshots only now and then. A disk that has gone back by seconds passes the comparison
+with the store, and goes on counting. With this step it does not catch up with its standby, so the next pass notices it.
+"""
+
 
 def mark_of(volume: Volume) -> VolumeMark:
     """Return what the directory of a volume must have at least."""

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from .objects import Part, Volume, VolumeMark, VolumeOperation
 from .states import OperationKind
 
-STAMP_LEAP = 1_000_000  # more than a source can raise its stamp during a move, or before it has reported that
+STAMP_LEAP = 10**11  # more than a source can raise its stamp during a move, or before it has reported that
 
 
 class PlannedMove(Part, frozen=True):

@@ -1,15 +1,16 @@
-"""The problems of volumes that have gone back in time, and of the copies that are pinned in a trash."""
+"""The problems of volumes that have gone back in time, and of copies with writes that their volumes lack."""
 
 from collections import defaultdict
 from collections.abc import Iterator
 
-from covey.derived.known_copies import is_back
+from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopy
 from covey.derived.lost_data import services_needing
 from covey.model.names import listed, node_name
 from covey.model.nodes.conditions import LACKING_SPACE
-from covey.model.objects import SpareCopy, Volume
+from covey.model.objects import Advice, BackupSeries, SpareCopy, Volume
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
-from covey.model.states import VolumeFault, VolumeState
+from covey.model.states import AdviceKind, VolumeFault, VolumeState
+from covey.wording.advice import advice_command
 from covey.wording.ways_back import copy_name, gone_back_words, way_back
 
 from .facts import ProblemFacts
@@ -30,29 +31,44 @@ def gone_back(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             )
 
 
-def left_pins(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Find the services that went on with older or no files, although a better copy has survived."""
-    pinned = {e.id: e for e in facts.view.all(SpareCopy) if e.pinned_for and not is_back(facts.view, e)}
-    for name in sorted({each.name for each in pinned.values()}):
-        for volume in facts.copies.current(name):
-            services = services_needing(facts.view, volume)
-            others = facts.copies.beside(volume) if services else []
+def diverged_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:
+    """Name the copies with writes that a service lacks, until a person restores or deletes them."""
+    names = {each.name for each in facts.view.all(Volume) if each.forks}
+    names.update(each.name for each in facts.view.all(SpareCopy) if each.pinned_for)
+    for volume in (each for name in sorted(names) for each in facts.copies.current(name)):
+        others = [e for e in facts.copies.beside(volume) if e.has_own_writes and _is_settled(facts, e)]
+        for service in services_needing(facts.copies.view, volume)[:1] if others else ():
             for other in others:
-                # The files that an empty start has left are named by its own problem.
-                left = (e for e in others if other.owner_id == e.owner_id != volume.id and e.is_pinned)
-                spare = None if any(each.stands_for(other) for each in left) else pinned.get(other.id)
-                if spare is not None and spare.pinned_for != volume.id:
-                    yield ClusterProblem(
-                        f"pinned:{spare.id}",
-                        ProblemKind.DATA_LEFT,
-                        ProblemSeverity.WARNING,
-                        f"{services[0]}: another copy may have writes that it lacks",
-                        f"volume {name} has gone on from other files than {copy_name(other)}",
-                        f"{way_back(facts.copies, other)}, or give it up: `covey trash rm {spare.entry_id}`",
-                        caused_by=facts.outage_of([spare.node_id]),
-                        service=services[0],
-                        node_id=spare.node_id,
-                    )
+                yield ClusterProblem(
+                    f"pinned:{other.id}",
+                    ProblemKind.DATA_LEFT,
+                    ProblemSeverity.WARNING,
+                    f"{service}: another copy may have writes that it lacks",
+                    f"volume {volume.name} has gone on without the last writes of {copy_name(other)}",
+                    f"to get them, and give up what was written since, {way_back(facts.copies, other)}; or give "
+                    f"up that copy with its writes: `{_removal(facts, other)}`",
+                    caused_by=facts.outage_of([other.node_id]),
+                    service=service,
+                    node_id=other.node_id,
+                )
+
+
+def _is_settled(facts: ProblemFacts, copy: KnownCopy) -> bool:
+    """Leave out a directory that is in doubt, on a lost node, or about to be an entry of the trash.
+
+    So a service that was just recovered has no problem of its own. It gets one if the node returns.
+    """
+    volume = facts.view.get(Volume, copy.id)
+    return volume is None or not (copy.obstacle or volume.retirement or volume.state is VolumeState.IN_DOUBT)
+
+
+def _removal(facts: ProblemFacts, copy: KnownCopy) -> str:
+    if copy.kind in BACKUP_KINDS and (series := facts.view.get(BackupSeries, copy.id)):
+        return f"covey backup rm {series.id}:{series.good_id}"
+    if copy.kind == CopyKind.TRASH and (spare := facts.view.get(SpareCopy, copy.id)):
+        return f"covey trash rm {spare.entry_id}"
+    remove = Advice(AdviceKind.REMOVE, volume=copy.volume, node_id=copy.node_id)
+    return advice_command(remove, facts.copies.node_names)
 
 
 def pins_on_full_disks(facts: ProblemFacts) -> Iterator[ClusterProblem]:

@@ -59,7 +59,7 @@ class ProblemFacts:
     @cached_property
     def copies(self) -> KnownCopies:
         """The known copies of all volumes."""
-        return KnownCopies(self.view)
+        return KnownCopies(self.view, now_ns=self.now_ns)
 
     @cached_property
     def series(self) -> list[BackupSeries]:

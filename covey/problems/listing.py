@@ -55,7 +55,7 @@ FINDERS: tuple[Finder, ...] = (
     services.of_services,
     service_data.left_data,
     copies.gone_back,
-    copies.left_pins,
+    copies.diverged_copies,
     copies.pins_on_full_disks,
     unattached.unattached_data,
     service_data.split_files,

@@ -7,6 +7,7 @@ from covey import limits
 from covey.derived.copy_advice import survivors
 from covey.derived.known_copies import BACKUP_KINDS, CopyKind
 from covey.derived.lost_data import (
+    backups_of,
     data_on,
     is_member,
     last_standbys_on,
@@ -21,7 +22,7 @@ from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import age, data_size, duration_text
 from covey.model.reasons import NodeReason
 from covey.model.released_texts import node_reason
-from covey.model.states import AdviceKind, Availability, NodeState
+from covey.model.states import AdviceKind, Availability, NodeState, VolumeState
 from covey.model.updates.stable_revision import stable_revision
 from covey.wording.advice import advice_command
 from covey.wording.nodes import JOIN_AGAIN, end_reboot_command, expired_causes
@@ -93,8 +94,12 @@ def _best_copy(facts: ProblemFacts, copies: Sequence[Volume], *, is_replaceable:
     in_place = (e.kind == CopyKind.STANDBY or (e.kind == CopyKind.OLD and not e.obstacle) for e in best)
     if is_replaceable and not any(in_place):
         return "a member, to be replaced"
-    if not best:
-        return "no known backup"
+    if not best:  # the state of a recovered cluster may be older than all backups
+        is_unread = (
+            any(each.state is VolumeState.IN_DOUBT for each in copies)
+            and backups_of(facts.view, copies).series
+        )
+        return "its backups are yet to be read" if is_unread else "no known backup"
     copy = min(best, key=lambda each: each.latest_ns)
     part = "partial " if len(best) < len(copies) else ""
     if copy.kind == CopyKind.STANDBY:

@@ -4,6 +4,7 @@ import shlex
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 
+from covey.derived.bindings import bound_slots
 from covey.derived.database_servers import database_server
 from covey.derived.lost_data import is_member, is_scaled_away
 from covey.derived.split_volumes import MountingService, Split, find_splits, may_split, split_words
@@ -120,7 +121,10 @@ def leavers(facts: ProblemFacts) -> Iterator[tuple[Service, Volume]]:
         for service in filter(None, map(services.get, sorted(services_of(binding)))):
             spec = current_revision(facts.view, service).spec
             has_others = is_member(spec) and emptied[service.name] < spec.mode.replicas
-            if volume is not None and spec.task.placement.volume_sharing != SEPARATE and not has_others:
+            is_mounted = any(
+                each.service.id == service.id for each in bound_slots(facts.copies.view, binding)
+            )
+            if volume and is_mounted and spec.task.placement.volume_sharing != SEPARATE and not has_others:
                 yield service, volume
 
 

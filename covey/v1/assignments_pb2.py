@@ -26,7 +26,7 @@ from covey.v1 import objects_pb2 as covey_dot_v1_dot_objects__pb2
 from covey.v1 import types_pb2 as covey_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1a\x63ovey/v1/assignments.proto\x12\x08\x63ovey.v1\x1a\x16\x63ovey/v1/objects.proto\x1a\x14\x63ovey/v1/types.proto\"\xe9\x01\n\rAssignmentSet\x12\x1d\n\x05tasks\x18\x01 \x03(\x0b\x32\x0e.covey.v1.Task\x12%\n\trevisions\x18\x02 \x03(\x0b\x32\x12.covey.v1.Revision\x12#\n\x08networks\x18\x03 \x03(\x0b\x32\x11.covey.v1.Network\x12%\n\tendpoints\x18\x04 \x03(\x0b\x32\x12.covey.v1.Endpoint\x12\x1d\n\x05nodes\x18\x05 \x03(\x0b\x32\x0e.covey.v1.Node\x12\'\n\x07volumes\x18\x06 \x03(\x0b\x32\x16.covey.v1.StoredVolume\"\xca\x02\n\x0b\x41ssignments\x12\x0c\n\x04\x66ull\x18\x01 \x01(\x08\x12,\n\napplies_to\x18\x02 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\x12)\n\x07version\x18\x03 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\x12(\n\x07\x63hanged\x18\x04 \x01(\x0b\x32\x17.covey.v1.AssignmentSet\x12\x15\n\rremoved_tasks\x18\x05 \x03(\t\x12\x19\n\x11removed_revisions\x18\x06 \x03(\t\x12\x18\n\x10removed_networks\x18\x07 \x03(\t\x12\x19\n\x11removed_endpoints\x18\x08 \x03(\t\x12\x15\n\rremoved_nodes\x18\t \x03(\t\x12\x17\n\x0fremoved_volumes\x18\n \x03(\t\x12\x13\n\x0bhas_volumes\x18\x0b \x01(\x08\"i\n\nTaskReport\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12$\n\x06status\x18\x02 \x01(\x0b\x32\x14.covey.v1.TaskStatus\x12$\n\x08timeline\x18\x03 \x01(\x0b\x32\x12.covey.v1.Timeline\"\xe3\x01\n\x0eReportedVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04used\x18\x02 \x01(\x08\x12\x0e\n\x06shared\x18\x03 \x01(\x08\x12\x13\n\x0brestored_ns\x18\x04 \x01(\x03\x12\x12\n\nemptied_ns\x18\x05 \x01(\x03\x12\x0c\n\x04lost\x18\x06 \x01(\x08\x12\x13\n\x0b\x63opied_from\x18\x07 \x01(\t\x12\x12\n\ncreated_ns\x18\x08 \x01(\x03\x12\"\n\x04mark\x18\t \x01(\x0b\x32\x14.covey.v1.VolumeMark\x12\x12\n\nis_written\x18\n \x01(\x08\x12\r\n\x05stack\x18\x0b \x01(\t\"Y\n\rVolumeVerdict\x12\"\n\x04told\x18\x01 \x01(\x0b\x32\x14.covey.v1.VolumeMark\x12$\n\x05\x66\x61ult\x18\x02 \x01(\x0e\x32\x15.covey.v1.VolumeFault\"\xae\x01\n\rReportedTrash\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\x12\x12\n\ncreated_ns\x18\x04 \x01(\x03\x12\x12\n\nremoved_ns\x18\x05 \x01(\x03\x12\x10\n\x08\x66iles_ns\x18\x06 \x01(\x03\x12\x11\n\tis_pinned\x18\x07 \x01(\x08\x12\x14\n\x0cis_permanent\x18\x08 \x01(\x08\x12\x11\n\tvolume_id\x18\t \x01(\t\"H\n\x0bTrashReport\x12(\n\x07\x65ntries\x18\x01 \x03(\x0b\x32\x17.covey.v1.ReportedTrash\x12\x0f\n\x07removed\x18\x02 \x03(\t\"\xee\x01\n\x0cVolumeReport\x12)\n\x07volumes\x18\x01 \x03(\x0b\x32\x18.covey.v1.ReportedVolume\x12\x12\n\nunreadable\x18\x02 \x03(\t\x12\x11\n\ttruncated\x18\x03 \x01(\x08\x12$\n\x05trash\x18\x04 \x01(\x0b\x32\x15.covey.v1.TrashReport\x12\x13\n\x0bis_compared\x18\x05 \x01(\x08\x12\'\n\x06\x66\x61ults\x18\x06 \x03(\x0b\x32\x17.covey.v1.VolumeVerdict\x12\x13\n\x0bremoved_ids\x18\x07 \x03(\t\x12\x13\n\x0bretired_ids\x18\x08 \x03(\t\"\xc2\x01\n\rVolumeSources\x12\x12\n\nservice_id\x18\x01 \x01(\t\x12\x14\n\x0cservice_name\x18\x02 \x01(\t\x12\x0f\n\x07sources\x18\x03 \x03(\t\x12\x33\n\x06labels\x18\x04 \x03(\x0b\x32#.covey.v1.VolumeSources.LabelsEntry\x12\x12\n\neverywhere\x18\x05 \x01(\x08\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"G\n\x0cNamedVolumes\x12\x0c\n\x04\x66ull\x18\x01 \x01(\x08\x12)\n\x08services\x18\x02 \x03(\x0b\x32\x17.covey.v1.VolumeSources\"r\n\x0bKeptVolumes\x12\x33\n\x07reasons\x18\x01 \x03(\x0b\x32\".covey.v1.KeptVolumes.ReasonsEntry\x1a.\n\x0cReasonsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\xca\x02\n\x11ProxyCertificates\x12\x0c\n\x04\x66ull\x18\x01 \x01(\x08\x12\x38\n\x07\x62y_host\x18\x02 \x03(\x0b\x32\'.covey.v1.ProxyCertificates.ByHostEntry\x12\x0f\n\x07removed\x18\x03 \x03(\t\x12\x12\n\nthumbprint\x18\x04 \x01(\t\x12\x0e\n\x06\x64igest\x18\x05 \x01(\x0c\x12\x11\n\tunordered\x18\x06 \x03(\t\x12\x0e\n\x06\x64\x65nied\x18\x07 \x01(\x08\x12\x37\n\x06logins\x18\x08 \x03(\x0b\x32\'.covey.v1.ProxyCertificates.LoginsEntry\x1a-\n\x0b\x42yHostEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\x1a-\n\x0bLoginsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1a\x63ovey/v1/assignments.proto\x12\x08\x63ovey.v1\x1a\x16\x63ovey/v1/objects.proto\x1a\x14\x63ovey/v1/types.proto\"\xe9\x01\n\rAssignmentSet\x12\x1d\n\x05tasks\x18\x01 \x03(\x0b\x32\x0e.covey.v1.Task\x12%\n\trevisions\x18\x02 \x03(\x0b\x32\x12.covey.v1.Revision\x12#\n\x08networks\x18\x03 \x03(\x0b\x32\x11.covey.v1.Network\x12%\n\tendpoints\x18\x04 \x03(\x0b\x32\x12.covey.v1.Endpoint\x12\x1d\n\x05nodes\x18\x05 \x03(\x0b\x32\x0e.covey.v1.Node\x12\'\n\x07volumes\x18\x06 \x03(\x0b\x32\x16.covey.v1.StoredVolume\"\xca\x02\n\x0b\x41ssignments\x12\x0c\n\x04\x66ull\x18\x01 \x01(\x08\x12,\n\napplies_to\x18\x02 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\x12)\n\x07version\x18\x03 \x01(\x0b\x32\x18.covey.v1.ClusterVersion\x12(\n\x07\x63hanged\x18\x04 \x01(\x0b\x32\x17.covey.v1.AssignmentSet\x12\x15\n\rremoved_tasks\x18\x05 \x03(\t\x12\x19\n\x11removed_revisions\x18\x06 \x03(\t\x12\x18\n\x10removed_networks\x18\x07 \x03(\t\x12\x19\n\x11removed_endpoints\x18\x08 \x03(\t\x12\x15\n\rremoved_nodes\x18\t \x03(\t\x12\x17\n\x0fremoved_volumes\x18\n \x03(\t\x12\x13\n\x0bhas_volumes\x18\x0b \x01(\x08\"i\n\nTaskReport\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12$\n\x06status\x18\x02 \x01(\x0b\x32\x14.covey.v1.TaskStatus\x12$\n\x08timeline\x18\x03 \x01(\x0b\x32\x12.covey.v1.Timeline\"\x89\x02\n\x0eReportedVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04used\x18\x02 \x01(\x08\x12\x0e\n\x06shared\x18\x03 \x01(\x08\x12\x13\n\x0brestored_ns\x18\x04 \x01(\x03\x12\x12\n\nemptied_ns\x18\x05 \x01(\x03\x12\x0c\n\x04lost\x18\x06 \x01(\x08\x12\x13\n\x0b\x63opied_from\x18\x07 \x01(\t\x12\x12\n\ncreated_ns\x18\x08 \x01(\x03\x12\"\n\x04mark\x18\t \x01(\x0b\x32\x14.covey.v1.VolumeMark\x12\x12\n\nis_written\x18\n \x01(\x08\x12\r\n\x05stack\x18\x0b \x01(\t\x12$\n\x06source\x18\x0c \x01(\x0b\x32\x14.covey.v1.VolumeMark\"Y\n\rVolumeVerdict\x12\"\n\x04told\x18\x01 \x01(\x0b\x32\x14.covey.v1.VolumeMark\x12$\n\x05\x66\x61ult\x18\x02 \x01(\x0e\x32\x15.covey.v1.VolumeFault\"\xd2\x01\n\rReportedTrash\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\x12\x12\n\ncreated_ns\x18\x04 \x01(\x03\x12\x12\n\nremoved_ns\x18\x05 \x01(\x03\x12\x10\n\x08\x66iles_ns\x18\x06 \x01(\x03\x12\x11\n\tis_pinned\x18\x07 \x01(\x08\x12\x14\n\x0cis_permanent\x18\x08 \x01(\x08\x12\x11\n\tvolume_id\x18\t \x01(\t\x12\"\n\x04mark\x18\n \x01(\x0b\x32\x14.covey.v1.VolumeMark\"H\n\x0bTrashReport\x12(\n\x07\x65ntries\x18\x01 \x03(\x0b\x32\x17.covey.v1.ReportedTrash\x12\x0f\n\x07removed\x18\x02 \x03(\t\"\xee\x01\n\x0cVolumeReport\x12)\n\x07volumes\x18\x01 \x03(\x0b\x32\x18.covey.v1.ReportedVolume\x12\x12\n\nunreadable\x18\x02 \x03(\t\x12\x11\n\ttruncated\x18\x03 \x01(\x08\x12$\n\x05trash\x18\x04 \x01(\x0b\x32\x15.covey.v1.TrashReport\x12\x13\n\x0bis_compared\x18\x05 \x01(\x08\x12\'\n\x06\x66\x61ults\x18\x06 \x03(\x0b\x32\x17.covey.v1.VolumeVerdict\x12\x13\n\x0bremoved_ids\x18\x07 \x03(\t\x12\x13\n\x0bretired_ids\x18\x08 \x03(\t\"\xc2\x01\n\rVolumeSources\x12\x12\n\nservice_id\x18\x01 \x01(\t\x12\x14\n\x0cservice_name\x18\x02 \x01(\t\x12\x0f\n\x07sources\x18\x03 \x03(\t\x12\x33\n\x06labels\x18\x04 \x03(\x0b\x32#.covey.v1.VolumeSources.LabelsEntry\x12\x12\n\neverywhere\x18\x05 \x01(\x08\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"G\n\x0cNamedVolumes\x12\x0c\n\x04\x66ull\x18\x01 \x01(\x08\x12)\n\x08services\x18\x02 \x03(\x0b\x32\x17.covey.v1.VolumeSources\"r\n\x0bKeptVolumes\x12\x33\n\x07reasons\x18\x01 \x03(\x0b\x32\".covey.v1.KeptVolumes.ReasonsEntry\x1a.\n\x0cReasonsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\xca\x02\n\x11ProxyCertificates\x12\x0c\n\x04\x66ull\x18\x01 \x01(\x08\x12\x38\n\x07\x62y_host\x18\x02 \x03(\x0b\x32\'.covey.v1.ProxyCertificates.ByHostEntry\x12\x0f\n\x07removed\x18\x03 \x03(\t\x12\x12\n\nthumbprint\x18\x04 \x01(\t\x12\x0e\n\x06\x64igest\x18\x05 \x01(\x0c\x12\x11\n\tunordered\x18\x06 \x03(\t\x12\x0e\n\x06\x64\x65nied\x18\x07 \x01(\x08\x12\x37\n\x06logins\x18\x08 \x03(\x0b\x32\'.covey.v1.ProxyCertificates.LoginsEntry\x1a-\n\x0b\x42yHostEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\x1a-\n\x0bLoginsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -48,29 +48,29 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_TASKREPORT']._serialized_start=655
   _globals['_TASKREPORT']._serialized_end=760
   _globals['_REPORTEDVOLUME']._serialized_start=763
-  _globals['_REPORTEDVOLUME']._serialized_end=990
-  _globals['_VOLUMEVERDICT']._serialized_start=992
-  _globals['_VOLUMEVERDICT']._serialized_end=1081
-  _globals['_REPORTEDTRASH']._serialized_start=1084
-  _globals['_REPORTEDTRASH']._serialized_end=1258
-  _globals['_TRASHREPORT']._serialized_start=1260
-  _globals['_TRASHREPORT']._serialized_end=1332
-  _globals['_VOLUMEREPORT']._serialized_start=1335
-  _globals['_VOLUMEREPORT']._serialized_end=1573
-  _globals['_VOLUMESOURCES']._serialized_start=1576
-  _globals['_VOLUMESOURCES']._serialized_end=1770
-  _globals['_VOLUMESOURCES_LABELSENTRY']._serialized_start=1725
-  _globals['_VOLUMESOURCES_LABELSENTRY']._serialized_end=1770
-  _globals['_NAMEDVOLUMES']._serialized_start=1772
-  _globals['_NAMEDVOLUMES']._serialized_end=1843
-  _globals['_KEPTVOLUMES']._serialized_start=1845
-  _globals['_KEPTVOLUMES']._serialized_end=1959
-  _globals['_KEPTVOLUMES_REASONSENTRY']._serialized_start=1913
-  _globals['_KEPTVOLUMES_REASONSENTRY']._serialized_end=1959
-  _globals['_PROXYCERTIFICATES']._serialized_start=1962
-  _globals['_PROXYCERTIFICATES']._serialized_end=2292
-  _globals['_PROXYCERTIFICATES_BYHOSTENTRY']._serialized_start=2200
-  _globals['_PROXYCERTIFICATES_BYHOSTENTRY']._serialized_end=2245
-  _globals['_PROXYCERTIFICATES_LOGINSENTRY']._serialized_start=2247
-  _globals['_PROXYCERTIFICATES_LOGINSENTRY']._serialized_end=2292
+  _globals['_REPORTEDVOLUME']._serialized_end=1028
+  _globals['_VOLUMEVERDICT']._serialized_start=1030
+  _globals['_VOLUMEVERDICT']._serialized_end=1119
+  _globals['_REPORTEDTRASH']._serialized_start=1122
+  _globals['_REPORTEDTRASH']._serialized_end=1332
+  _globals['_TRASHREPORT']._serialized_start=1334
+  _globals['_TRASHREPORT']._serialized_end=1406
+  _globals['_VOLUMEREPORT']._serialized_start=1409
+  _globals['_VOLUMEREPORT']._serialized_end=1647
+  _globals['_VOLUMESOURCES']._serialized_start=1650
+  _globals['_VOLUMESOURCES']._serialized_end=1844
+  _globals['_VOLUMESOURCES_LABELSENTRY']._serialized_start=1799
+  _globals['_VOLUMESOURCES_LABELSENTRY']._serialized_end=1844
+  _globals['_NAMEDVOLUMES']._serialized_start=1846
+  _globals['_NAMEDVOLUMES']._serialized_end=1917
+  _globals['_KEPTVOLUMES']._serialized_start=1919
+  _globals['_KEPTVOLUMES']._serialized_end=2033
+  _globals['_KEPTVOLUMES_REASONSENTRY']._serialized_start=1987
+  _globals['_KEPTVOLUMES_REASONSENTRY']._serialized_end=2033
+  _globals['_PROXYCERTIFICATES']._serialized_start=2036
+  _globals['_PROXYCERTIFICATES']._serialized_end=2366
+  _globals['_PROXYCERTIFICATES_BYHOSTENTRY']._serialized_start=2274
+  _globals['_PROXYCERTIFICATES_BYHOSTENTRY']._serialized_end=2319
+  _globals['_PROXYCERTIFICATES_LOGINSENTRY']._serialized_start=2321
+  _globals['_PROXYCERTIFICATES_LOGINSENTRY']._serialized_end=2366
 # @@protoc_insertion_point(module_scope)

@@ -61,7 +61,7 @@ class TaskReport(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., status: _Optional[_Union[_objects_pb2.TaskStatus, _Mapping]] = ..., timeline: _Optional[_Union[_objects_pb2.Timeline, _Mapping]] = ...) -> None: ...
 
 class ReportedVolume(_message.Message):
-    __slots__ = ("name", "used", "shared", "restored_ns", "emptied_ns", "lost", "copied_from", "created_ns", "mark", "is_written", "stack")
+    __slots__ = ("name", "used", "shared", "restored_ns", "emptied_ns", "lost", "copied_from", "created_ns", "mark", "is_written", "stack", "source")
     NAME_FIELD_NUMBER: _ClassVar[int]
     USED_FIELD_NUMBER: _ClassVar[int]
     SHARED_FIELD_NUMBER: _ClassVar[int]
@@ -73,6 +73,7 @@ class ReportedVolume(_message.Message):
     MARK_FIELD_NUMBER: _ClassVar[int]
     IS_WRITTEN_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
     name: str
     used: bool
     shared: bool
@@ -84,7 +85,8 @@ class ReportedVolume(_message.Message):
     mark: _objects_pb2.VolumeMark
     is_written: bool
     stack: str
-    def __init__(self, name: _Optional[str] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., copied_from: _Optional[str] = ..., created_ns: _Optional[int] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ..., is_written: _Optional[bool] = ..., stack: _Optional[str] = ...) -> None: ...
+    source: _objects_pb2.VolumeMark
+    def __init__(self, name: _Optional[str] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., copied_from: _Optional[str] = ..., created_ns: _Optional[int] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ..., is_written: _Optional[bool] = ..., stack: _Optional[str] = ..., source: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
 
 class VolumeVerdict(_message.Message):
     __slots__ = ("told", "fault")
@@ -95,7 +97,7 @@ class VolumeVerdict(_message.Message):
     def __init__(self, told: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ..., fault: _Optional[_Union[_types_pb2.VolumeFault, str]] = ...) -> None: ...
 
 class ReportedTrash(_message.Message):
-    __slots__ = ("id", "name", "cause", "created_ns", "removed_ns", "files_ns", "is_pinned", "is_permanent", "volume_id")
+    __slots__ = ("id", "name", "cause", "created_ns", "removed_ns", "files_ns", "is_pinned", "is_permanent", "volume_id", "mark")
     ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     CAUSE_FIELD_NUMBER: _ClassVar[int]
@@ -105,6 +107,7 @@ class ReportedTrash(_message.Message):
     IS_PINNED_FIELD_NUMBER: _ClassVar[int]
     IS_PERMANENT_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     id: str
     name: str
     cause: str
@@ -114,7 +117,8 @@ class ReportedTrash(_message.Message):
     is_pinned: bool
     is_permanent: bool
     volume_id: str
-    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., cause: _Optional[str] = ..., created_ns: _Optional[int] = ..., removed_ns: _Optional[int] = ..., files_ns: _Optional[int] = ..., is_pinned: _Optional[bool] = ..., is_permanent: _Optional[bool] = ..., volume_id: _Optional[str] = ...) -> None: ...
+    mark: _objects_pb2.VolumeMark
+    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., cause: _Optional[str] = ..., created_ns: _Optional[int] = ..., removed_ns: _Optional[int] = ..., files_ns: _Optional[int] = ..., is_pinned: _Optional[bool] = ..., is_permanent: _Optional[bool] = ..., volume_id: _Optional[str] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
 
 class TrashReport(_message.Message):
     __slots__ = ("entries", "removed")

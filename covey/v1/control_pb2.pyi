@@ -449,7 +449,7 @@ class ListStandbysResponse(_message.Message):
     def __init__(self, standbys: _Optional[_Iterable[_Union[StandbyStatus, _Mapping]]] = ...) -> None: ...
 
 class StandbyStatus(_message.Message):
-    __slots__ = ("volume", "source_node_id", "node_id", "services", "interval_ns", "snapshot_id", "equal_at_ns", "lag_ns", "is_late", "fault", "no_room", "no_other_node")
+    __slots__ = ("volume", "source_node_id", "node_id", "services", "interval_ns", "snapshot_id", "equal_at_ns", "lag_ns", "is_late", "fault", "no_room", "no_other_node", "mark")
     VOLUME_FIELD_NUMBER: _ClassVar[int]
     SOURCE_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -462,6 +462,7 @@ class StandbyStatus(_message.Message):
     FAULT_FIELD_NUMBER: _ClassVar[int]
     NO_ROOM_FIELD_NUMBER: _ClassVar[int]
     NO_OTHER_NODE_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     volume: str
     source_node_id: str
     node_id: str
@@ -474,7 +475,8 @@ class StandbyStatus(_message.Message):
     fault: str
     no_room: str
     no_other_node: str
-    def __init__(self, volume: _Optional[str] = ..., source_node_id: _Optional[str] = ..., node_id: _Optional[str] = ..., services: _Optional[_Iterable[str]] = ..., interval_ns: _Optional[int] = ..., snapshot_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., lag_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., no_other_node: _Optional[str] = ...) -> None: ...
+    mark: _objects_pb2.VolumeMark
+    def __init__(self, volume: _Optional[str] = ..., source_node_id: _Optional[str] = ..., node_id: _Optional[str] = ..., services: _Optional[_Iterable[str]] = ..., interval_ns: _Optional[int] = ..., snapshot_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., lag_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., no_other_node: _Optional[str] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
 
 class MoveStandbysRequest(_message.Message):
     __slots__ = ("node_id",)
@@ -499,7 +501,7 @@ class ListKnownCopiesResponse(_message.Message):
     def __init__(self, copies: _Optional[_Iterable[_Union[KnownCopy, _Mapping]]] = ...) -> None: ...
 
 class KnownCopy(_message.Message):
-    __slots__ = ("id", "volume", "kind", "place", "node_id", "at_ns", "before_ns", "obstacle", "command", "owner_id", "is_live", "is_removed", "is_doubtful", "is_pinned", "also_takes", "advice")
+    __slots__ = ("id", "volume", "kind", "place", "node_id", "at_ns", "before_ns", "obstacle", "command", "owner_id", "is_live", "is_removed", "is_doubtful", "is_pinned", "also_takes", "advice", "mark", "history_id", "epoch", "is_covered", "has_own_writes")
     ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
@@ -516,6 +518,11 @@ class KnownCopy(_message.Message):
     IS_PINNED_FIELD_NUMBER: _ClassVar[int]
     ALSO_TAKES_FIELD_NUMBER: _ClassVar[int]
     ADVICE_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
+    HISTORY_ID_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    IS_COVERED_FIELD_NUMBER: _ClassVar[int]
+    HAS_OWN_WRITES_FIELD_NUMBER: _ClassVar[int]
     id: str
     volume: str
     kind: str
@@ -532,7 +539,12 @@ class KnownCopy(_message.Message):
     is_pinned: bool
     also_takes: _containers.RepeatedScalarFieldContainer[str]
     advice: _objects_pb2.Advice
-    def __init__(self, id: _Optional[str] = ..., volume: _Optional[str] = ..., kind: _Optional[str] = ..., place: _Optional[str] = ..., node_id: _Optional[str] = ..., at_ns: _Optional[int] = ..., before_ns: _Optional[int] = ..., obstacle: _Optional[str] = ..., command: _Optional[str] = ..., owner_id: _Optional[str] = ..., is_live: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ..., is_pinned: _Optional[bool] = ..., also_takes: _Optional[_Iterable[str]] = ..., advice: _Optional[_Union[_objects_pb2.Advice, _Mapping]] = ...) -> None: ...
+    mark: _objects_pb2.VolumeMark
+    history_id: str
+    epoch: int
+    is_covered: bool
+    has_own_writes: bool
+    def __init__(self, id: _Optional[str] = ..., volume: _Optional[str] = ..., kind: _Optional[str] = ..., place: _Optional[str] = ..., node_id: _Optional[str] = ..., at_ns: _Optional[int] = ..., before_ns: _Optional[int] = ..., obstacle: _Optional[str] = ..., command: _Optional[str] = ..., owner_id: _Optional[str] = ..., is_live: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ..., is_pinned: _Optional[bool] = ..., also_takes: _Optional[_Iterable[str]] = ..., advice: _Optional[_Union[_objects_pb2.Advice, _Mapping]] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ..., history_id: _Optional[str] = ..., epoch: _Optional[int] = ..., is_covered: _Optional[bool] = ..., has_own_writes: _Optional[bool] = ...) -> None: ...
 
 class PlannedMove(_message.Message):
     __slots__ = ("id", "from_node_id", "to_node_id", "volumes", "service_ids", "standby_volumes", "leaves_node", "equal_at_ns", "marks")

@@ -1350,7 +1350,7 @@ class VolumeOperation(_message.Message):
     def __init__(self, id: _Optional[str] = ..., kind: _Optional[_Union[_types_pb2.OperationKind, str]] = ..., to_node_id: _Optional[str] = ..., renewals: _Optional[int] = ..., before: _Optional[_Union[_types_pb2.VolumeState, str]] = ..., finish: _Optional[_Union[Advice, _Mapping]] = ..., undo: _Optional[_Union[Advice, _Mapping]] = ...) -> None: ...
 
 class VolumeStandby(_message.Message):
-    __slots__ = ("node_id", "equal_at_ns", "is_late", "fault", "no_room", "has_restarted", "leaves_at_ns", "replaced_ns")
+    __slots__ = ("node_id", "equal_at_ns", "is_late", "fault", "no_room", "has_restarted", "leaves_at_ns", "replaced_ns", "mark")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
     IS_LATE_FIELD_NUMBER: _ClassVar[int]
@@ -1359,6 +1359,7 @@ class VolumeStandby(_message.Message):
     HAS_RESTARTED_FIELD_NUMBER: _ClassVar[int]
     LEAVES_AT_NS_FIELD_NUMBER: _ClassVar[int]
     REPLACED_NS_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     node_id: str
     equal_at_ns: int
     is_late: bool
@@ -1367,10 +1368,29 @@ class VolumeStandby(_message.Message):
     has_restarted: bool
     leaves_at_ns: int
     replaced_ns: int
-    def __init__(self, node_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., has_restarted: _Optional[bool] = ..., leaves_at_ns: _Optional[int] = ..., replaced_ns: _Optional[int] = ...) -> None: ...
+    mark: VolumeMark
+    def __init__(self, node_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., has_restarted: _Optional[bool] = ..., leaves_at_ns: _Optional[int] = ..., replaced_ns: _Optional[int] = ..., mark: _Optional[_Union[VolumeMark, _Mapping]] = ...) -> None: ...
+
+class Fork(_message.Message):
+    __slots__ = ("to", "left", "parent", "parent_ns", "backups", "discards", "is_empty")
+    TO_FIELD_NUMBER: _ClassVar[int]
+    LEFT_FIELD_NUMBER: _ClassVar[int]
+    PARENT_FIELD_NUMBER: _ClassVar[int]
+    PARENT_NS_FIELD_NUMBER: _ClassVar[int]
+    BACKUPS_FIELD_NUMBER: _ClassVar[int]
+    DISCARDS_FIELD_NUMBER: _ClassVar[int]
+    IS_EMPTY_FIELD_NUMBER: _ClassVar[int]
+    to: VolumeMark
+    left: VolumeMark
+    parent: VolumeMark
+    parent_ns: int
+    backups: _containers.RepeatedScalarFieldContainer[str]
+    discards: bool
+    is_empty: bool
+    def __init__(self, to: _Optional[_Union[VolumeMark, _Mapping]] = ..., left: _Optional[_Union[VolumeMark, _Mapping]] = ..., parent: _Optional[_Union[VolumeMark, _Mapping]] = ..., parent_ns: _Optional[int] = ..., backups: _Optional[_Iterable[str]] = ..., discards: _Optional[bool] = ..., is_empty: _Optional[bool] = ...) -> None: ...
 
 class StoredVolume(_message.Message):
-    __slots__ = ("id", "meta", "name", "home", "home_name", "state", "fault", "generation", "stamp", "is_marked", "origin", "created_ns", "is_written", "is_remote", "stack", "operation", "standby", "retirement", "left_ns", "copied_from", "awaits_dump")
+    __slots__ = ("id", "meta", "name", "home", "home_name", "state", "fault", "generation", "stamp", "is_marked", "origin", "created_ns", "is_written", "is_remote", "stack", "operation", "standby", "retirement", "left_ns", "copied_from", "awaits_dump", "forks", "files", "was_in_use")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -1392,6 +1412,9 @@ class StoredVolume(_message.Message):
     LEFT_NS_FIELD_NUMBER: _ClassVar[int]
     COPIED_FROM_FIELD_NUMBER: _ClassVar[int]
     AWAITS_DUMP_FIELD_NUMBER: _ClassVar[int]
+    FORKS_FIELD_NUMBER: _ClassVar[int]
+    FILES_FIELD_NUMBER: _ClassVar[int]
+    WAS_IN_USE_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -1413,7 +1436,10 @@ class StoredVolume(_message.Message):
     left_ns: int
     copied_from: str
     awaits_dump: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., home: _Optional[str] = ..., home_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.VolumeState, str]] = ..., fault: _Optional[_Union[_types_pb2.VolumeFault, str]] = ..., generation: _Optional[int] = ..., stamp: _Optional[int] = ..., is_marked: _Optional[bool] = ..., origin: _Optional[str] = ..., created_ns: _Optional[int] = ..., is_written: _Optional[bool] = ..., is_remote: _Optional[bool] = ..., stack: _Optional[str] = ..., operation: _Optional[_Union[VolumeOperation, _Mapping]] = ..., standby: _Optional[_Union[VolumeStandby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ..., left_ns: _Optional[int] = ..., copied_from: _Optional[str] = ..., awaits_dump: _Optional[bool] = ...) -> None: ...
+    forks: _containers.RepeatedCompositeFieldContainer[Fork]
+    files: VolumeMark
+    was_in_use: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., home: _Optional[str] = ..., home_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.VolumeState, str]] = ..., fault: _Optional[_Union[_types_pb2.VolumeFault, str]] = ..., generation: _Optional[int] = ..., stamp: _Optional[int] = ..., is_marked: _Optional[bool] = ..., origin: _Optional[str] = ..., created_ns: _Optional[int] = ..., is_written: _Optional[bool] = ..., is_remote: _Optional[bool] = ..., stack: _Optional[str] = ..., operation: _Optional[_Union[VolumeOperation, _Mapping]] = ..., standby: _Optional[_Union[VolumeStandby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ..., left_ns: _Optional[int] = ..., copied_from: _Optional[str] = ..., awaits_dump: _Optional[bool] = ..., forks: _Optional[_Iterable[_Union[Fork, _Mapping]]] = ..., files: _Optional[_Union[VolumeMark, _Mapping]] = ..., was_in_use: _Optional[bool] = ...) -> None: ...
 
 class BindingUser(_message.Message):
     __slots__ = ("service", "target", "subpath")
@@ -1528,7 +1554,7 @@ class VolumeLocation(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., reported: _Optional[bool] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., superseded: _Optional[bool] = ..., restored_on: _Optional[str] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., left_by: _Optional[_Iterable[str]] = ..., former_claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., leftover: _Optional[bool] = ..., moved_by: _Optional[str] = ..., borrowed: _Optional[bool] = ..., from_backup: _Optional[bool] = ..., unconfirmed: _Optional[bool] = ..., lineage: _Optional[str] = ..., generation: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., awaits_dump: _Optional[bool] = ..., unfinished_restore: _Optional[_Union[UnfinishedRestore, _Mapping]] = ..., former_lineage: _Optional[str] = ..., copied_from: _Optional[str] = ..., standby: _Optional[_Union[Standby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ..., created_ns: _Optional[int] = ..., left_ns: _Optional[int] = ..., gone_back: _Optional[bool] = ..., restored_to_ns: _Optional[int] = ...) -> None: ...
 
 class SpareCopy(_message.Message):
-    __slots__ = ("id", "meta", "name", "node_id", "entry_id", "files_ns", "removed_ns", "is_standby", "is_removed", "source_id", "pinned_for", "is_pinned", "is_permanent", "is_leaving", "volume_id")
+    __slots__ = ("id", "meta", "name", "node_id", "entry_id", "files_ns", "removed_ns", "is_standby", "is_removed", "source_id", "pinned_for", "is_pinned", "is_permanent", "is_leaving", "volume_id", "mark")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -1544,6 +1570,7 @@ class SpareCopy(_message.Message):
     IS_PERMANENT_FIELD_NUMBER: _ClassVar[int]
     IS_LEAVING_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -1559,7 +1586,8 @@ class SpareCopy(_message.Message):
     is_permanent: bool
     is_leaving: bool
     volume_id: str
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., entry_id: _Optional[str] = ..., files_ns: _Optional[int] = ..., removed_ns: _Optional[int] = ..., is_standby: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., source_id: _Optional[str] = ..., pinned_for: _Optional[str] = ..., is_pinned: _Optional[bool] = ..., is_permanent: _Optional[bool] = ..., is_leaving: _Optional[bool] = ..., volume_id: _Optional[str] = ...) -> None: ...
+    mark: VolumeMark
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., entry_id: _Optional[str] = ..., files_ns: _Optional[int] = ..., removed_ns: _Optional[int] = ..., is_standby: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., source_id: _Optional[str] = ..., pinned_for: _Optional[str] = ..., is_pinned: _Optional[bool] = ..., is_permanent: _Optional[bool] = ..., is_leaving: _Optional[bool] = ..., volume_id: _Optional[str] = ..., mark: _Optional[_Union[VolumeMark, _Mapping]] = ...) -> None: ...
 
 class SwitchRestore(_message.Message):
     __slots__ = ("service", "place", "backups", "node_id", "force", "stop", "volumes", "attempts", "stopped", "has_ended", "error", "results", "notes", "warnings")
@@ -1745,7 +1773,7 @@ class BackupSource(_message.Message):
     def __init__(self, service: _Optional[str] = ..., place: _Optional[str] = ..., volume: _Optional[str] = ..., lineage: _Optional[str] = ...) -> None: ...
 
 class BackupSeries(_message.Message):
-    __slots__ = ("id", "meta", "source", "node_id", "address", "schedule", "owed_ns", "attempts", "finished", "wanted", "ends_by_ns", "failures", "error", "good_id", "good_at_ns", "checked_ns", "read_ns", "check_error", "damage", "shrinking", "restore_error", "warnings", "volumes", "has_ended", "is_removed", "is_partial", "is_doubtful", "chosen_at_ns", "chosen_id", "stamps", "gone_back", "basis", "skipped", "unsaved")
+    __slots__ = ("id", "meta", "source", "node_id", "address", "schedule", "owed_ns", "attempts", "finished", "wanted", "ends_by_ns", "failures", "error", "good_id", "good_at_ns", "checked_ns", "read_ns", "check_error", "damage", "shrinking", "restore_error", "warnings", "volumes", "has_ended", "is_removed", "is_partial", "is_doubtful", "chosen_at_ns", "chosen_id", "stamps", "gone_back", "basis", "skipped", "unsaved", "good_marks")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
@@ -1780,6 +1808,7 @@ class BackupSeries(_message.Message):
     BASIS_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
     UNSAVED_FIELD_NUMBER: _ClassVar[int]
+    GOOD_MARKS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     source: BackupSource
@@ -1814,7 +1843,8 @@ class BackupSeries(_message.Message):
     basis: str
     skipped: str
     unsaved: BackupFinding
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[BackupSource, _Mapping]] = ..., node_id: _Optional[str] = ..., address: _Optional[str] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., owed_ns: _Optional[int] = ..., attempts: _Optional[int] = ..., finished: _Optional[int] = ..., wanted: _Optional[int] = ..., ends_by_ns: _Optional[int] = ..., failures: _Optional[int] = ..., error: _Optional[str] = ..., good_id: _Optional[str] = ..., good_at_ns: _Optional[int] = ..., checked_ns: _Optional[int] = ..., read_ns: _Optional[int] = ..., check_error: _Optional[str] = ..., damage: _Optional[_Union[BackupFinding, _Mapping]] = ..., shrinking: _Optional[_Union[BackupFinding, _Mapping]] = ..., restore_error: _Optional[str] = ..., warnings: _Optional[_Union[BackupFinding, _Mapping]] = ..., volumes: _Optional[_Iterable[str]] = ..., has_ended: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_partial: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ..., chosen_at_ns: _Optional[int] = ..., chosen_id: _Optional[str] = ..., stamps: _Optional[_Iterable[_Union[VolumeMark, _Mapping]]] = ..., gone_back: _Optional[_Union[BackupFinding, _Mapping]] = ..., basis: _Optional[str] = ..., skipped: _Optional[str] = ..., unsaved: _Optional[_Union[BackupFinding, _Mapping]] = ...) -> None: ...
+    good_marks: _containers.RepeatedCompositeFieldContainer[VolumeMark]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[BackupSource, _Mapping]] = ..., node_id: _Optional[str] = ..., address: _Optional[str] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., owed_ns: _Optional[int] = ..., attempts: _Optional[int] = ..., finished: _Optional[int] = ..., wanted: _Optional[int] = ..., ends_by_ns: _Optional[int] = ..., failures: _Optional[int] = ..., error: _Optional[str] = ..., good_id: _Optional[str] = ..., good_at_ns: _Optional[int] = ..., checked_ns: _Optional[int] = ..., read_ns: _Optional[int] = ..., check_error: _Optional[str] = ..., damage: _Optional[_Union[BackupFinding, _Mapping]] = ..., shrinking: _Optional[_Union[BackupFinding, _Mapping]] = ..., restore_error: _Optional[str] = ..., warnings: _Optional[_Union[BackupFinding, _Mapping]] = ..., volumes: _Optional[_Iterable[str]] = ..., has_ended: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_partial: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ..., chosen_at_ns: _Optional[int] = ..., chosen_id: _Optional[str] = ..., stamps: _Optional[_Iterable[_Union[VolumeMark, _Mapping]]] = ..., gone_back: _Optional[_Union[BackupFinding, _Mapping]] = ..., basis: _Optional[str] = ..., skipped: _Optional[str] = ..., unsaved: _Optional[_Union[BackupFinding, _Mapping]] = ..., good_marks: _Optional[_Iterable[_Union[VolumeMark, _Mapping]]] = ...) -> None: ...
 
 class BackupFinding(_message.Message):
     __slots__ = ("at_ns", "text", "backup_id")

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from covey.v1 import objects_pb2 as covey_dot_v1_dot_objects__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17\x63ovey/v1/standbys.proto\x12\x08\x63ovey.v1\x1a\x16\x63ovey/v1/objects.proto\">\n\x0cReadStandbys\x12\r\n\x05names\x18\x01 \x03(\t\x12\x0e\n\x06images\x18\x02 \x03(\t\x12\x0f\n\x07\x64urable\x18\x03 \x01(\x08\"N\n\x0bStandbyList\x12\'\n\x08standbys\x18\x01 \x03(\x0b\x32\x15.covey.v1.HeldStandby\x12\x16\n\x0emissing_images\x18\x02 \x03(\t\"\xc2\x01\n\x0bHeldStandby\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x13\n\x0bsnapshot_id\x18\x02 \x01(\t\x12\x13\n\x0b\x65qual_at_ns\x18\x03 \x01(\x03\x12\x16\n\x0esource_node_id\x18\x04 \x01(\t\x12\x10\n\x08held_ids\x18\x05 \x03(\t\x12\x12\n\nhas_volume\x18\x06 \x01(\x08\x12\x10\n\x08promoted\x18\x07 \x01(\x08\x12\x19\n\x11volume_created_ns\x18\x08 \x01(\x03\x12\x10\n\x08stamp_ns\x18\t \x01(\x03\"\xbd\x02\n\x0cTakeSnapshot\x12\r\n\x05names\x18\x01 \x03(\t\x12\'\n\x08standbys\x18\x02 \x03(\x0b\x32\x15.covey.v1.HeldStandby\x12\x33\n\x07sent_ns\x18\x03 \x03(\x0b\x32\".covey.v1.TakeSnapshot.SentNsEntry\x12\x12\n\nonly_check\x18\x04 \x01(\x08\x12\x36\n\x08\x65xpected\x18\x05 \x03(\x0b\x32$.covey.v1.TakeSnapshot.ExpectedEntry\x1a-\n\x0bSentNsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x03:\x02\x38\x01\x1a\x45\n\rExpectedEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12#\n\x05value\x18\x02 \x01(\x0b\x32\x14.covey.v1.VolumeMark:\x02\x38\x01\"\x83\x01\n\rTakenSnapshot\x12\n\n\x02id\x18\x01 \x01(\t\x12\x11\n\tunchanged\x18\x02 \x01(\x08\x12)\n\x07volumes\x18\x03 \x03(\x0b\x32\x18.covey.v1.SnapshotVolume\x12\x15\n\rneeds_restart\x18\x04 \x03(\t\x12\x11\n\tgone_back\x18\x05 \x03(\t\"\xce\x01\n\x0eSnapshotVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x13\n\x0bsnapshot_id\x18\x02 \x01(\t\x12\x11\n\tparent_id\x18\x03 \x01(\t\x12\x0f\n\x07\x64\x61ta_id\x18\x04 \x01(\t\x12\x34\n\x06labels\x18\x05 \x03(\x0b\x32$.covey.v1.SnapshotVolume.LabelsEntry\x12\x10\n\x08stamp_ns\x18\x06 \x01(\x03\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"8\n\x0cSendSnapshot\x12(\n\x06volume\x18\x01 \x01(\x0b\x32\x18.covey.v1.SnapshotVolume\";\n\x0fReceiveSnapshot\x12(\n\x06volume\x18\x01 \x01(\x0b\x32\x18.covey.v1.SnapshotVolume\"\xcd\x01\n\x0e\x43ommitStandbys\x12\x13\n\x0bsnapshot_id\x18\x01 \x01(\t\x12\x38\n\x08\x65xpected\x18\x02 \x03(\x0b\x32&.covey.v1.CommitStandbys.ExpectedEntry\x12\x13\n\x0b\x65qual_at_ns\x18\x03 \x01(\x03\x12\x16\n\x0esource_node_id\x18\x04 \x01(\t\x12\x0e\n\x06images\x18\x05 \x03(\t\x1a/\n\rExpectedEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"2\n\x10ReleaseSnapshots\x12\r\n\x05names\x18\x01 \x03(\t\x12\x0f\n\x07keep_id\x18\x02 \x01(\t\"\xc5\x01\n\x0fPromoteStandbys\x12\r\n\x05names\x18\x01 \x03(\t\x12\x13\n\x0bsnapshot_id\x18\x02 \x01(\t\x12\x15\n\rnot_before_ns\x18\x03 \x01(\x03\x12\x33\n\x05marks\x18\x04 \x03(\x0b\x32$.covey.v1.PromoteStandbys.MarksEntry\x1a\x42\n\nMarksEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12#\n\x05value\x18\x02 \x01(\x0b\x32\x14.covey.v1.VolumeMark:\x02\x38\x01\"b\n\x0c\x44\x65moteVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06unsent\x18\x02 \x01(\x08\x12\x15\n\ronly_promoted\x18\x03 \x01(\x08\x12\x10\n\x08\x66iles_ns\x18\x04 \x01(\x03\x12\x0b\n\x03pin\x18\x05 \x01(\x08\"L\n\x0eRemoveStandbys\x12\r\n\x05names\x18\x01 \x03(\t\x12\x0c\n\x04keep\x18\x02 \x01(\x08\x12\x10\n\x08\x65ntry_id\x18\x03 \x01(\t\x12\x0b\n\x03pin\x18\x04 \x01(\x08\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17\x63ovey/v1/standbys.proto\x12\x08\x63ovey.v1\x1a\x16\x63ovey/v1/objects.proto\">\n\x0cReadStandbys\x12\r\n\x05names\x18\x01 \x03(\t\x12\x0e\n\x06images\x18\x02 \x03(\t\x12\x0f\n\x07\x64urable\x18\x03 \x01(\x08\"N\n\x0bStandbyList\x12\'\n\x08standbys\x18\x01 \x03(\x0b\x32\x15.covey.v1.HeldStandby\x12\x16\n\x0emissing_images\x18\x02 \x03(\t\"\xe6\x01\n\x0bHeldStandby\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x13\n\x0bsnapshot_id\x18\x02 \x01(\t\x12\x13\n\x0b\x65qual_at_ns\x18\x03 \x01(\x03\x12\x16\n\x0esource_node_id\x18\x04 \x01(\t\x12\x10\n\x08held_ids\x18\x05 \x03(\t\x12\x12\n\nhas_volume\x18\x06 \x01(\x08\x12\x10\n\x08promoted\x18\x07 \x01(\x08\x12\x19\n\x11volume_created_ns\x18\x08 \x01(\x03\x12\x10\n\x08stamp_ns\x18\t \x01(\x03\x12\"\n\x04mark\x18\n \x01(\x0b\x32\x14.covey.v1.VolumeMark\"\xbd\x02\n\x0cTakeSnapshot\x12\r\n\x05names\x18\x01 \x03(\t\x12\'\n\x08standbys\x18\x02 \x03(\x0b\x32\x15.covey.v1.HeldStandby\x12\x33\n\x07sent_ns\x18\x03 \x03(\x0b\x32\".covey.v1.TakeSnapshot.SentNsEntry\x12\x12\n\nonly_check\x18\x04 \x01(\x08\x12\x36\n\x08\x65xpected\x18\x05 \x03(\x0b\x32$.covey.v1.TakeSnapshot.ExpectedEntry\x1a-\n\x0bSentNsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x03:\x02\x38\x01\x1a\x45\n\rExpectedEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12#\n\x05value\x18\x02 \x01(\x0b\x32\x14.covey.v1.VolumeMark:\x02\x38\x01\"\x83\x01\n\rTakenSnapshot\x12\n\n\x02id\x18\x01 \x01(\t\x12\x11\n\tunchanged\x18\x02 \x01(\x08\x12)\n\x07volumes\x18\x03 \x03(\x0b\x32\x18.covey.v1.SnapshotVolume\x12\x15\n\rneeds_restart\x18\x04 \x03(\t\x12\x11\n\tgone_back\x18\x05 \x03(\t\"\xce\x01\n\x0eSnapshotVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x13\n\x0bsnapshot_id\x18\x02 \x01(\t\x12\x11\n\tparent_id\x18\x03 \x01(\t\x12\x0f\n\x07\x64\x61ta_id\x18\x04 \x01(\t\x12\x34\n\x06labels\x18\x05 \x03(\x0b\x32$.covey.v1.SnapshotVolume.LabelsEntry\x12\x10\n\x08stamp_ns\x18\x06 \x01(\x03\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"8\n\x0cSendSnapshot\x12(\n\x06volume\x18\x01 \x01(\x0b\x32\x18.covey.v1.SnapshotVolume\";\n\x0fReceiveSnapshot\x12(\n\x06volume\x18\x01 \x01(\x0b\x32\x18.covey.v1.SnapshotVolume\"\xc5\x02\n\x0e\x43ommitStandbys\x12\x13\n\x0bsnapshot_id\x18\x01 \x01(\t\x12\x38\n\x08\x65xpected\x18\x02 \x03(\x0b\x32&.covey.v1.CommitStandbys.ExpectedEntry\x12\x13\n\x0b\x65qual_at_ns\x18\x03 \x01(\x03\x12\x16\n\x0esource_node_id\x18\x04 \x01(\t\x12\x0e\n\x06images\x18\x05 \x03(\t\x12\x32\n\x05marks\x18\x06 \x03(\x0b\x32#.covey.v1.CommitStandbys.MarksEntry\x1a/\n\rExpectedEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1a\x42\n\nMarksEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12#\n\x05value\x18\x02 \x01(\x0b\x32\x14.covey.v1.VolumeMark:\x02\x38\x01\"2\n\x10ReleaseSnapshots\x12\r\n\x05names\x18\x01 \x03(\t\x12\x0f\n\x07keep_id\x18\x02 \x01(\t\"\xc5\x01\n\x0fPromoteStandbys\x12\r\n\x05names\x18\x01 \x03(\t\x12\x13\n\x0bsnapshot_id\x18\x02 \x01(\t\x12\x15\n\rnot_before_ns\x18\x03 \x01(\x03\x12\x33\n\x05marks\x18\x04 \x03(\x0b\x32$.covey.v1.PromoteStandbys.MarksEntry\x1a\x42\n\nMarksEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12#\n\x05value\x18\x02 \x01(\x0b\x32\x14.covey.v1.VolumeMark:\x02\x38\x01\"b\n\x0c\x44\x65moteVolume\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06unsent\x18\x02 \x01(\x08\x12\x15\n\ronly_promoted\x18\x03 \x01(\x08\x12\x10\n\x08\x66iles_ns\x18\x04 \x01(\x03\x12\x0b\n\x03pin\x18\x05 \x01(\x08\"L\n\x0eRemoveStandbys\x12\r\n\x05names\x18\x01 \x03(\t\x12\x0c\n\x04keep\x18\x02 \x01(\x08\x12\x10\n\x08\x65ntry_id\x18\x03 \x01(\t\x12\x0b\n\x03pin\x18\x04 \x01(\x08\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -40,6 +40,8 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SNAPSHOTVOLUME_LABELSENTRY']._serialized_options = b'8\001'
   _globals['_COMMITSTANDBYS_EXPECTEDENTRY']._loaded_options = None
   _globals['_COMMITSTANDBYS_EXPECTEDENTRY']._serialized_options = b'8\001'
+  _globals['_COMMITSTANDBYS_MARKSENTRY']._loaded_options = None
+  _globals['_COMMITSTANDBYS_MARKSENTRY']._serialized_options = b'8\001'
   _globals['_PROMOTESTANDBYS_MARKSENTRY']._loaded_options = None
   _globals['_PROMOTESTANDBYS_MARKSENTRY']._serialized_options = b'8\001'
   _globals['_READSTANDBYS']._serialized_start=61
@@ -47,35 +49,37 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_STANDBYLIST']._serialized_start=125
   _globals['_STANDBYLIST']._serialized_end=203
   _globals['_HELDSTANDBY']._serialized_start=206
-  _globals['_HELDSTANDBY']._serialized_end=400
-  _globals['_TAKESNAPSHOT']._serialized_start=403
-  _globals['_TAKESNAPSHOT']._serialized_end=720
-  _globals['_TAKESNAPSHOT_SENTNSENTRY']._serialized_start=604
-  _globals['_TAKESNAPSHOT_SENTNSENTRY']._serialized_end=649
-  _globals['_TAKESNAPSHOT_EXPECTEDENTRY']._serialized_start=651
-  _globals['_TAKESNAPSHOT_EXPECTEDENTRY']._serialized_end=720
-  _globals['_TAKENSNAPSHOT']._serialized_start=723
-  _globals['_TAKENSNAPSHOT']._serialized_end=854
-  _globals['_SNAPSHOTVOLUME']._serialized_start=857
-  _globals['_SNAPSHOTVOLUME']._serialized_end=1063
-  _globals['_SNAPSHOTVOLUME_LABELSENTRY']._serialized_start=1018
-  _globals['_SNAPSHOTVOLUME_LABELSENTRY']._serialized_end=1063
-  _globals['_SENDSNAPSHOT']._serialized_start=1065
-  _globals['_SENDSNAPSHOT']._serialized_end=1121
-  _globals['_RECEIVESNAPSHOT']._serialized_start=1123
-  _globals['_RECEIVESNAPSHOT']._serialized_end=1182
-  _globals['_COMMITSTANDBYS']._serialized_start=1185
-  _globals['_COMMITSTANDBYS']._serialized_end=1390
-  _globals['_COMMITSTANDBYS_EXPECTEDENTRY']._serialized_start=1343
-  _globals['_COMMITSTANDBYS_EXPECTEDENTRY']._serialized_end=1390
-  _globals['_RELEASESNAPSHOTS']._serialized_start=1392
-  _globals['_RELEASESNAPSHOTS']._serialized_end=1442
-  _globals['_PROMOTESTANDBYS']._serialized_start=1445
-  _globals['_PROMOTESTANDBYS']._serialized_end=1642
-  _globals['_PROMOTESTANDBYS_MARKSENTRY']._serialized_start=1576
-  _globals['_PROMOTESTANDBYS_MARKSENTRY']._serialized_end=1642
-  _globals['_DEMOTEVOLUME']._serialized_start=1644
-  _globals['_DEMOTEVOLUME']._serialized_end=1742
-  _globals['_REMOVESTANDBYS']._serialized_start=1744
-  _globals['_REMOVESTANDBYS']._serialized_end=1820
+  _globals['_HELDSTANDBY']._serialized_end=436
+  _globals['_TAKESNAPSHOT']._serialized_start=439
+  _globals['_TAKESNAPSHOT']._serialized_end=756
+  _globals['_TAKESNAPSHOT_SENTNSENTRY']._serialized_start=640
+  _globals['_TAKESNAPSHOT_SENTNSENTRY']._serialized_end=685
+  _globals['_TAKESNAPSHOT_EXPECTEDENTRY']._serialized_start=687
+  _globals['_TAKESNAPSHOT_EXPECTEDENTRY']._serialized_end=756
+  _globals['_TAKENSNAPSHOT']._serialized_start=759
+  _globals['_TAKENSNAPSHOT']._serialized_end=890
+  _globals['_SNAPSHOTVOLUME']._serialized_start=893
+  _globals['_SNAPSHOTVOLUME']._serialized_end=1099
+  _globals['_SNAPSHOTVOLUME_LABELSENTRY']._serialized_start=1054
+  _globals['_SNAPSHOTVOLUME_LABELSENTRY']._serialized_end=1099
+  _globals['_SENDSNAPSHOT']._serialized_start=1101
+  _globals['_SENDSNAPSHOT']._serialized_end=1157
+  _globals['_RECEIVESNAPSHOT']._serialized_start=1159
+  _globals['_RECEIVESNAPSHOT']._serialized_end=1218
+  _globals['_COMMITSTANDBYS']._serialized_start=1221
+  _globals['_COMMITSTANDBYS']._serialized_end=1546
+  _globals['_COMMITSTANDBYS_EXPECTEDENTRY']._serialized_start=1431
+  _globals['_COMMITSTANDBYS_EXPECTEDENTRY']._serialized_end=1478
+  _globals['_COMMITSTANDBYS_MARKSENTRY']._serialized_start=1480
+  _globals['_COMMITSTANDBYS_MARKSENTRY']._serialized_end=1546
+  _globals['_RELEASESNAPSHOTS']._serialized_start=1548
+  _globals['_RELEASESNAPSHOTS']._serialized_end=1598
+  _globals['_PROMOTESTANDBYS']._serialized_start=1601
+  _globals['_PROMOTESTANDBYS']._serialized_end=1798
+  _globals['_PROMOTESTANDBYS_MARKSENTRY']._serialized_start=1480
+  _globals['_PROMOTESTANDBYS_MARKSENTRY']._serialized_end=1546
+  _globals['_DEMOTEVOLUME']._serialized_start=1800
+  _globals['_DEMOTEVOLUME']._serialized_end=1898
+  _globals['_REMOVESTANDBYS']._serialized_start=1900
+  _globals['_REMOVESTANDBYS']._serialized_end=1976
 # @@protoc_insertion_point(module_scope)

@@ -26,7 +26,7 @@ class StandbyList(_message.Message):
     def __init__(self, standbys: _Optional[_Iterable[_Union[HeldStandby, _Mapping]]] = ..., missing_images: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class HeldStandby(_message.Message):
-    __slots__ = ("name", "snapshot_id", "equal_at_ns", "source_node_id", "held_ids", "has_volume", "promoted", "volume_created_ns", "stamp_ns")
+    __slots__ = ("name", "snapshot_id", "equal_at_ns", "source_node_id", "held_ids", "has_volume", "promoted", "volume_created_ns", "stamp_ns", "mark")
     NAME_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
@@ -36,6 +36,7 @@ class HeldStandby(_message.Message):
     PROMOTED_FIELD_NUMBER: _ClassVar[int]
     VOLUME_CREATED_NS_FIELD_NUMBER: _ClassVar[int]
     STAMP_NS_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     name: str
     snapshot_id: str
     equal_at_ns: int
@@ -45,7 +46,8 @@ class HeldStandby(_message.Message):
     promoted: bool
     volume_created_ns: int
     stamp_ns: int
-    def __init__(self, name: _Optional[str] = ..., snapshot_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., source_node_id: _Optional[str] = ..., held_ids: _Optional[_Iterable[str]] = ..., has_volume: _Optional[bool] = ..., promoted: _Optional[bool] = ..., volume_created_ns: _Optional[int] = ..., stamp_ns: _Optional[int] = ...) -> None: ...
+    mark: _objects_pb2.VolumeMark
+    def __init__(self, name: _Optional[str] = ..., snapshot_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., source_node_id: _Optional[str] = ..., held_ids: _Optional[_Iterable[str]] = ..., has_volume: _Optional[bool] = ..., promoted: _Optional[bool] = ..., volume_created_ns: _Optional[int] = ..., stamp_ns: _Optional[int] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
 
 class TakeSnapshot(_message.Message):
     __slots__ = ("names", "standbys", "sent_ns", "only_check", "expected")
@@ -125,7 +127,7 @@ class ReceiveSnapshot(_message.Message):
     def __init__(self, volume: _Optional[_Union[SnapshotVolume, _Mapping]] = ...) -> None: ...
 
 class CommitStandbys(_message.Message):
-    __slots__ = ("snapshot_id", "expected", "equal_at_ns", "source_node_id", "images")
+    __slots__ = ("snapshot_id", "expected", "equal_at_ns", "source_node_id", "images", "marks")
     class ExpectedEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -133,17 +135,26 @@ class CommitStandbys(_message.Message):
         key: str
         value: str
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    class MarksEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: _objects_pb2.VolumeMark
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     EXPECTED_FIELD_NUMBER: _ClassVar[int]
     EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
     SOURCE_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     IMAGES_FIELD_NUMBER: _ClassVar[int]
+    MARKS_FIELD_NUMBER: _ClassVar[int]
     snapshot_id: str
     expected: _containers.ScalarMap[str, str]
     equal_at_ns: int
     source_node_id: str
     images: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, snapshot_id: _Optional[str] = ..., expected: _Optional[_Mapping[str, str]] = ..., equal_at_ns: _Optional[int] = ..., source_node_id: _Optional[str] = ..., images: _Optional[_Iterable[str]] = ...) -> None: ...
+    marks: _containers.MessageMap[str, _objects_pb2.VolumeMark]
+    def __init__(self, snapshot_id: _Optional[str] = ..., expected: _Optional[_Mapping[str, str]] = ..., equal_at_ns: _Optional[int] = ..., source_node_id: _Optional[str] = ..., images: _Optional[_Iterable[str]] = ..., marks: _Optional[_Mapping[str, _objects_pb2.VolumeMark]] = ...) -> None: ...
 
 class ReleaseSnapshots(_message.Message):
     __slots__ = ("names", "keep_id")

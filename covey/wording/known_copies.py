@@ -28,6 +28,8 @@ def copy_notes(copy: KnownCopy, owner: str | None) -> Iterator[str]:
         yield f"data of {owner}"
     if copy.is_pinned:
         yield "pinned"
+    if copy.has_own_writes:
+        yield "may have writes that the volume lacks"
     if copy.is_removed:
         yield "removed or replaced by a user"
     if copy.is_doubtful:

@@ -86,13 +86,13 @@ def shard_text(known: KnownCopies, service: str, slot: int, backup_at_ns: int) -
     )
 
 
-def newer_warnings(known: KnownCopies, others: Sequence[KnownCopy], taken: str, at_ns: int) -> list[str]:
-    """Name the copies that may be newer than the one that a recovery has `taken`, which is of the moment `at_ns`."""
+def newer_warnings(known: KnownCopies, others: Sequence[KnownCopy], taken: str, copy: KnownCopy) -> list[str]:
+    """Name the copies that may be newer than the `copy` that a recovery has `taken`, but are not better."""
     return [
-        f"volume {each.volume} has a copy that {'is' if each.at_ns else 'may be'} newer than {taken}"
+        f"volume {each.volume} has a copy that {'is' if each.at_ns or each.mark else 'may be'} newer than {taken}"
         f"{', but may be inconsistent' if each.is_doubtful else ''}; to go on with that instead, first "
         f"{way_back(known, each)}. After the recovery, `covey volume inspect {each.volume}` has the command"
-        for each in newer_copies(others, at_ns)
+        for each in newer_copies(others, copy)
     ]
 
 

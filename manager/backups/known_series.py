@@ -9,8 +9,9 @@ from covey import limits
 from covey.backups.selection import is_meant
 from covey.derived.known_copies import KnownCopies
 from covey.errors import NotFound
-from covey.model.backups import SeriesEntry, awaits_whole_backup
+from covey.model.backups import SeriesEntry, awaits_whole_backup, highest_stamp, is_later, last_good
 from covey.model.objects import BackupSeries, Binding, ScheduleState, Volume
+from covey.model.volume_history import VolumeHistory
 from covey.wording.ways_back import ways_among
 from manager.store.draft import Draft
 from manager.store.view import BY_SERVICE, View
@@ -56,7 +57,8 @@ def naming_other_copies(view: View, names: Sequence[str]) -> Iterator[None]:
 def lost_backup(known: BackupSeries, listed: SeriesEntry) -> str:
     """Return a message if the destination lists neither the last good backup of a series nor a later one; else empty."""
     # A later backup is enough: the last one that a restored cluster knows of may have expired since.
-    if not known.good_id or any(e.id == known.good_id or e.at_ns >= known.good_at_ns for e in listed.backups):
+    good = last_good(known)
+    if not good.id or any(each.id == good.id or not is_later(good, each) for each in listed.backups):
         return ""
     return f"its backup {known.good_id} is missing at the destination"
 
@@ -114,14 +116,22 @@ def without_earlier_series(
         volumes = (view.get(Volume, id) for id in series.source.lineages)
         return all(e and is_bound(view, e) and (e.id in restored or is_in_doubt(e)) for e in volumes)
 
+    def follows(series: SeriesEntry, earlier: SeriesEntry) -> bool:
+        """Tell whether a series has the later backup. The stamps of a volume go on from those of its predecessors."""
+        last, other = series.backups[-1], earlier.backups[-1]
+        volumes = filter(None, (view.get(Volume, id) for id in series.source.lineages))
+        ids = {id for each in volumes for id in VolumeHistory(each).ids}
+        if highest_stamp(last) and highest_stamp(other) and ids.issuperset(earlier.source.lineages):
+            return highest_stamp(last) > highest_stamp(other)
+        return is_later(last, other)
+
     def is_earlier(series: SeriesEntry) -> bool:
         """Tell whether a series that counts, of the same name or dump, has a later backup than `series`.
 
         If `series` has the later backup, it is kept: it may have begun after the state was saved.
         """
         return bool(series.backups) and any(
-            replace(other.source, lineage="") == replace(series.source, lineage="")
-            and other.backups[-1].at_ns > series.backups[-1].at_ns
+            replace(other.source, lineage="") == replace(series.source, lineage="") and follows(other, series)
             for other in listed
             if other.backups and counts(other)
         )

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from covey import limits
 from covey.backups.dumped_files import ALL_FILES
+from covey.backups.tags import COUNTER_MAX
 from covey.errors import FailedPrecondition
 from covey.model.backup_schedules import cluster_policy
 from covey.model.backups import (
@@ -25,6 +26,7 @@ from covey.model.objects import (
     BackupSource,
     Cluster,
     Node,
+    ScheduleState,
     Service,
     Task,
     Volume,
@@ -35,6 +37,7 @@ from covey.model.services.serving import is_healthy
 from covey.model.specs import BackupPolicy
 from covey.model.states import NodeState, VolumeState
 from covey.model.updates.stable_revision import stable_revision
+from covey.model.volume_history import branch_of
 from covey.statemachine.backoff import doubled
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster, get_cluster
@@ -53,6 +56,7 @@ from .sources import BackupItem, DumpRole, dump_series, is_doubtful, whole
 from .stamps import find_gone_back, next_marks, with_first_stamps, with_stamps
 
 _CHECK_RETRY_MS = 3_600_000
+_CLOCKS_APART_NS = 60 * 10**9
 _LOOK_MS = 20_000  # between two looks for changes that a recovery needs; the second that finds one makes a backup due
 _UNCONFIRMED_MS = 30_000  # a backup waits so long for the node to confirm a new volume, and then fails
 _UNREADY = {
@@ -287,7 +291,9 @@ def _update_series(
             series = replace(_without_backups(series), owed_ns=series.owed_ns or now_ns)
         if cluster.volumes_migrated:
             series = with_first_stamps(series, item.volumes)
-        times = following(series.schedule, spec.backup.schedule, now_ns, stopped=stopped)
+        # After a clock that was ahead, a job must not run twice. A backup may, and must not pause until that time.
+        state = ScheduleState() if series.schedule.last_ns > now_ns + _CLOCKS_APART_NS else series.schedule
+        times = following(state, spec.backup.schedule, now_ns, stopped=stopped)
         owed_ns = 0 if stopped and has_dump(spec) else series.owed_ns  # no task runs that could make the dump
         if due := due_ns(times, now_ns):
             times, owed_ns = past_due(times, spec.backup.schedule, now_ns), owed_ns or due
@@ -300,7 +306,9 @@ def _without_backups(series: BackupSeries) -> BackupSeries:
     """Forget all that is known of a series' repository."""
     unchecked = replace(series, checked_ns=0, read_ns=0, check_error="", restore_error="")
     unchecked = replace(unchecked, chosen_at_ns=0, chosen_id="", gone_back=None)
-    return replace(unchecked, address="", good_id="", good_at_ns=0, damage=None, shrinking=None)
+    return replace(
+        unchecked, address="", good_id="", good_at_ns=0, good_marks=(), damage=None, shrinking=None
+    )
 
 
 def _new_series(view: View, name: str, source: BackupSource) -> BackupSeries:
@@ -393,7 +401,8 @@ def stamp_attempt(
         return attempt  # no disk would have the stamp
     if (series := _current_series(draft, attempt)) is None:
         raise FailedPrecondition("its series has changed meanwhile, so it is tried again")
-    marks, found = next_marks(series, attempt.item.volumes, backups), find_gone_back(series, backups, now_ns)
+    marks = next_marks(series, attempt.item.volumes, backups, draft.all(BackupSeries))
+    found = find_gone_back(series, backups, now_ns)
     if found is None:
         draft.put(with_stamps(series, marks))
     elif series.gone_back is None or series.gone_back.backup_id != found.backup_id:
@@ -401,13 +410,22 @@ def stamp_attempt(
     return attempt._replace(marks=marks, gone_back=found or series.gone_back)
 
 
-def record_saved_marks(draft: Draft, item: BackupItem, marks: Iterable[VolumeMark]) -> None:
-    """Take the stamps that a node has raised for a backup. Its report may be lost, and an older disk be accepted."""
-    stamps = {(each.id, each.generation): each.stamp for each in marks}
+def record_saved_marks(draft: Draft, attempt: BackupAttempt, marks: Iterable[VolumeMark]) -> BackupAttempt:
+    """Take the stamps that a node has raised for a backup, and return the attempt with them.
+
+    They are above the chosen ones if snapshots were taken since the node's last report, and only they place the backup
+    among those. The volumes get them too: the next report may be lost, and an older disk be accepted.
+    """
+    item, stamps = attempt.item, {branch_of(each): each.stamp for each in marks if each.stamp < COUNTER_MAX}
     for volume in filter(None, (draft.get(Volume, each.id) for each in item.volumes)):
-        stamp = stamps.get((volume.id, volume.generation), 0)
+        stamp = stamps.get(branch_of(volume), 0)
         if stamp > volume.stamp and volume.home == item.node_id:
             records.amend(draft, replace(volume, stamp=stamp))
+    saved = [replace(each, stamp=max(each.stamp, stamps.get(branch_of(each), 0))) for each in attempt.marks]
+    series = _current_series(draft, attempt)
+    if series is not None and with_stamps(series, attempt.marks) == series:  # see `stamp_attempt`
+        draft.put(with_stamps(series, saved))
+    return attempt._replace(marks=saved)
 
 
 def record_success(
@@ -417,7 +435,7 @@ def record_success(
     if (series := _current_series(draft, attempt)) is not None:
         series = with_stamps(series, attempt.marks)
         good = replace(series, address=address, good_id=made.id, good_at_ns=made.at_ns)
-        good = replace(good, chosen_at_ns=0, chosen_id="")
+        good = replace(good, good_marks=made.marks, chosen_at_ns=0, chosen_id="")
         good = replace(good, is_partial=made.partial, is_doubtful=is_doubtful(draft, attempt.item, made))
         good = _with_warnings(draft, good, attempt.item, made)
         draft.put(replace(good, owed_ns=0, failures=0, shrinking=shrinking or series.shrinking))
@@ -480,7 +498,7 @@ def record_removal(draft: Draft, name: str, left: Sequence[Backup]) -> None:
     """Record which backups of a series are `left` after a removal, the oldest first.
 
     If none is left, the series may have been removed from the catalog. It then loses its `address`, so that the next
-    attempt enters it again.
+    attempt enters it again. A fork keeps only the series of a removed backup, so that this is no longer listed.
     """
     if (series := draft.get(BackupSeries, name)) is not None:
         newest = left[-1] if left else Backup()
@@ -491,7 +509,21 @@ def record_removal(draft: Draft, name: str, left: Sequence[Backup]) -> None:
         if series.gone_back and all(each.id != series.gone_back.backup_id for each in left):
             series = replace(series, gone_back=None)
         address = series.address if left else ""
-        draft.put(replace(series, address=address, good_id=newest.id, good_at_ns=newest.at_ns))
+        draft.put(
+            replace(
+                series, address=address, good_id=newest.id, good_at_ns=newest.at_ns, good_marks=newest.marks
+            )
+        )
+    kept = {f"{name}:{each.id}" for each in left}
+    for volume in [each for each in draft.all(Volume) if each.forks]:
+        forks = (
+            replace(
+                fork,
+                backups=tuple(e if e in kept or not e.startswith(f"{name}:") else name for e in fork.backups),
+            )
+            for fork in volume.forks
+        )
+        records.amend(draft, replace(volume, forks=tuple(forks)))
 
 
 def request_backups(draft: Draft, service: Service, now_ns: int) -> list[BackupSeries]:

@@ -48,4 +48,4 @@ def _state_facts(view: View) -> Iterator[object]:
     for binding in view.all(Binding):
         if (volume := view.get(Volume, binding.volume_id)) is not None:
             yield binding.id, volume.id, volume.home, volume.generation
-    yield from ((e.id, bool(e.good_id), e.chosen_at_ns) for e in view.all(BackupSeries) if e.source.service)
+    yield from ((e.id, bool(e.good_id)) for e in view.all(BackupSeries) if e.source.service)

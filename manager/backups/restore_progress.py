@@ -10,8 +10,9 @@ from msgspec.structs import replace
 
 from covey.backups.selection import ChosenBackup
 from covey.derived.bindings import uses_own_node
+from covey.derived.known_copies import is_out_of_reach
 from covey.errors import FailedPrecondition, NotFound
-from covey.model.backups import series_name
+from covey.model.backups import is_later, last_good, series_name
 from covey.model.binding_owners import node_owner, services_of
 from covey.model.chosen_backups import series_with
 from covey.model.names import node_name
@@ -19,6 +20,7 @@ from covey.model.objects import (
     Advice,
     BackupSeries,
     Binding,
+    Fork,
     Service,
     Task,
     Volume,
@@ -28,6 +30,7 @@ from covey.model.objects import (
 from covey.model.services.slot_key import slot_number
 from covey.model.states import OperationKind, TaskState, VolumeFault, VolumeState
 from covey.model.updates.stable_revision import stable_revision
+from covey.model.volume_history import VolumeHistory
 from covey.model.volume_marks import mark_of
 from covey.model.volume_states import has_directory
 from manager.store.draft import Draft
@@ -38,7 +41,7 @@ from manager.volumes.doubts import settle_all
 from manager.volumes.homes import homes_of
 from manager.volumes.restores import end_restore
 from manager.volumes.rewinds import note_rewind, note_rewound
-from manager.volumes.spares import keep_survivors, note_chosen_backups, note_new_files
+from manager.volumes.spares import end_standby, note_new_files
 
 from .restore_plan import RestoredVolume, RestorePlan, check_node
 from .restore_target import is_bound, target_at
@@ -120,17 +123,21 @@ def note_written(draft: Draft, plan: RestorePlan, written: WrittenVolume, now_ns
         raise FailedPrecondition(
             f"another command has ended the restore of volume {written.volume.name}; to repeat it, add --force"
         )
-    volume = note_new_files(draft, replace(was, fault=written.before.fault), now_ns)
+    replaced = replace(was, fault=written.before.fault)
+    volume = note_new_files(draft, replaced)
     heirs = _make_room(draft, plan, volume)
     mark = highest(volume.id, (mark_of(volume), written.mark))
     volume = replace(volume, generation=mark.generation, stamp=mark.stamp, created_ns=written.created_ns)
     volume = replace(volume, is_marked=True, origin="", is_written=True, copied_from="")
+    volume = _forked(draft, plan, written.volume, volume, replaced)
     volume = records.finish(draft, replace(volume, awaits_dump=plan.dump is not None), plan.node)
     if was.home != plan.node.id:
         records.leave(draft, was, was.home, records.PINNED, now_ns)
     for owner in (*heirs, *_owners(draft, plan, written.volume, volume)):
         records.bind(draft, owner, volume)
-    _note_chosen(draft, plan, written.volume, volume)
+    for chosen in filter(None, (written.volume.chosen, plan.dump)):
+        if volume.id in chosen.series.source.lineages:
+            _continue_series(draft, chosen)
     note_rewound(draft, volume)
     records.begin(draft, volume, replace(was.operation, undo=written.undo))
     if written.volume.name == plan.volumes[-1].name:
@@ -165,20 +172,26 @@ def _owners(draft: Draft, plan: RestorePlan, restored: RestoredVolume, volume: V
     if former is not None and former.name != volume.name and former.operation is None:
         for binding in draft.find(Binding, BY_BOUND, former.id):
             records.unbind(draft, binding)
-        records.supersede(draft, keep_survivors(draft, former), records.PINNED)
+        records.supersede(draft, end_standby(draft, former), records.PINNED)
     if uses_own_node(spec := stable_revision(draft, service).spec):
         return [node_owner(plan.node.id)]
     wants = (each for each in homes_of(draft, spec, slot_number(plan.place)) if restored.mount in each.mounts)
     return [each.owner for each in wants if each.binding is None and each.owner is not None]
 
 
-def _note_chosen(draft: Draft, plan: RestorePlan, restored: RestoredVolume, volume: Volume) -> None:
-    """Note which backups a volume goes on from."""
-    taken = list(filter(None, (restored.chosen, plan.dump)))
-    for chosen in taken:
-        if volume.id in chosen.series.source.lineages:
-            _continue_series(draft, chosen)
-    note_chosen_backups(draft, volume, {each.series.name: each.backup for each in taken})
+def _forked(view: View, plan: RestorePlan, restored: RestoredVolume, volume: Volume, was: Volume) -> Volume:
+    """Return a written volume with the fork that names its backups. The dump comes first: it is the older of them."""
+    taken = list(
+        filter(None, (plan.dump if restored.is_dumped or not restored.chosen else None, restored.chosen))
+    )
+    history, first = VolumeHistory(was), taken[0]
+    ids = first.series.source.lineages
+    named = [id for id in ids if (each := view.get(Volume, id)) and each.name == volume.name]
+    id = next((each for each in ids if each in history.ids), (named or ids)[0])
+    parent = next((each for each in first.backup.marks if each.id == id), history.unmarked(id))
+    names = tuple(f"{each.series.name}:{each.backup.id}" for each in taken)
+    how = Fork(parent=parent, parent_ns=first.backup.at_ns, backups=names)
+    return records.forked(volume, was, replace(how, discards=not is_out_of_reach(view, was)))
 
 
 def _continue_series(draft: Draft, chosen: ChosenBackup) -> None:
@@ -190,9 +203,9 @@ def _continue_series(draft: Draft, chosen: ChosenBackup) -> None:
         draft.get(BackupSeries, entry.name) or BackupSeries(entry.name, source=entry.source),
         entry.backups[-1],
     )
-    if series.good_at_ns < newest.at_ns or not series.good_id:
+    if not series.good_id or is_later(newest, last_good(series)):
         series = replace(series, address=cluster.backups.address, is_partial=newest.partial)
-        series = replace(series, good_id=newest.id, good_at_ns=newest.at_ns)
+        series = replace(series, good_id=newest.id, good_at_ns=newest.at_ns, good_marks=newest.marks)
     # With the newest backup, the volume lacks nothing that a backup has.
     draft.put(replace(with_stamps(series, newest.marks if chosen.backup == newest else ()), gone_back=None))
 

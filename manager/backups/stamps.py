@@ -12,6 +12,7 @@ from covey.model.backups import Backup, time_text
 from covey.model.objects import BackupFinding, BackupSeries, Volume, VolumeMark
 from covey.model.quantity import counted
 from covey.model.states import VolumeState
+from covey.model.volume_history import VolumeHistory
 from covey.model.volume_marks import mark_of
 
 
@@ -36,10 +37,21 @@ def with_first_stamps(series: BackupSeries, volumes: Iterable[Volume]) -> Backup
 
 
 def next_marks(
-    series: BackupSeries, volumes: Sequence[Volume], backups: Iterable[Backup]
+    series: BackupSeries,
+    volumes: Sequence[Volume],
+    backups: Iterable[Backup],
+    all_series: Iterable[BackupSeries] = (),
 ) -> list[VolumeMark]:
-    """Return the marks for a new backup of these volumes. They share one stamp, which is above all that are known."""
+    """Return the marks for a new backup of these volumes. They ask for one stamp, which is above all that are known.
+
+    It is also above the backups of the volumes whose place they have taken. So a recovered cluster can order the backups
+    of two volumes, although its state lacks the fork between them.
+    """
+    formers = {id for each in volumes for id in VolumeHistory(each).ids} - {each.id for each in volumes}
     known = [*series.stamps, *map(mark_of, volumes), *(mark for each in backups for mark in each.marks)]
+    known += (
+        mark for each in (all_series if formers else ()) for mark in each.good_marks if mark.id in formers
+    )
     stamp = 1 + max((each.stamp for each in known), default=0)
     return [VolumeMark(each.id, each.generation, stamp) for each in volumes]
 

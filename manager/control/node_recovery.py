@@ -5,29 +5,30 @@ Nothing about a run is stored. The plan follows from the node's volumes and the 
 second run finds what the first has left.
 """
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
 
 from msgspec.structs import replace
 
 from covey.backups.selection import ChosenBackup, choose_backups
 from covey.derived.bindings import slots_of
-from covey.derived.copy_advice import newer_copies, survivors
+from covey.derived.copy_advice import survivors
 from covey.derived.known_copies import BACKUP_KINDS, KnownCopies, KnownCopy, is_out_of_reach, is_up
 from covey.derived.lost_data import backups_of, is_member, volumes_of_slot, writing_slots
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch
 from covey.errors import InvalidArgument, Refused
 from covey.model.backup_schedules import with_schedule
-from covey.model.backups import SeriesEntry, moment_text
+from covey.model.backups import SeriesEntry, is_later, moment_text, slot_name, time_text
 from covey.model.data_waits import awaits_data
 from covey.model.names import listed
 from covey.model.objects import Advice, BackupSeries, Node, Service, Task, Volume
 from covey.model.states import AdviceKind, NodeRole, VolumeFault
+from covey.model.volume_history import VolumeHistory
 from covey.model.volumes import is_folder
 from covey.wording.advice import advice_command
 from covey.wording.ways_back import REPLACE_MEMBER, shard_text, ways_among
 from manager.backups.restore_plan import NodeHasData, RestorePlan, plan_restore
 from manager.backups.restore_progress import foresee_restore
-from manager.backups.restore_target import NoEmptyNode, own_target
+from manager.backups.restore_target import NoEmptyNode, is_in_doubt, own_target
 from manager.backups.sources import has_data, mounts_on
 from manager.orchestrator.dependency_graph import dependencies_first
 from manager.store.draft import Draft
@@ -39,15 +40,18 @@ from manager.volumes.upgrade import require_migrated
 
 from .lost_nodes import LostNode, LostSlot, lost_slots, recovered_slots, start_empty_advice
 from .recovery_choice import (
+    BestCopies,
     PlannedRestore,
-    newest_series,
+    backup_copies,
+    beats,
+    best_series,
+    is_unknown,
+    later_backup,
     parent_advice,
-    restore_warnings,
-    standby_moments,
-    switch_warnings,
+    standby_copies,
     switched_volumes,
     volumes_from_backups,
-    without_replaced,
+    without_discarded,
 )
 from .volumes.moves import foresee_move
 from .volumes.switch_plan import plan_switches
@@ -63,13 +67,37 @@ def lost_switches(view: View, lost: LostNode, equal_at: Mapping[str, int]) -> li
 
 def wanted_series(view: View, lost: LostNode, switches: Sequence[RecoverySwitch]) -> list[str]:
     """Name the series that the plan needs. The destination is not asked for those that a standby has overtaken."""
-    equal_at = {name: at_ns for each in switches for name, at_ns in standby_moments(view, each).items()}
+    known, marks = KnownCopies(view), (mark for each in view.all(BackupSeries) for mark in each.stamps)
+    stamps = {each.id: each.stamp for each in sorted(marks, key=lambda each: each.stamp)}
+    standbys = {id: copy for each in switches for id, copy in standby_copies(view, known, each).items()}
+
+    def has_overtaken(volume: Volume) -> bool:
+        standby = None if is_in_doubt(volume) else standbys.get(volume.id)
+        if standby is None or any(beats(e, standby) for e in known.beside(volume) if e.kind in BACKUP_KINDS):
+            return False
+        # A leader may have failed between making a backup and recording it.
+        return standby.mark is None or stamps.get(volume.id, 0) <= standby.mark.stamp
+
     slots = (
-        slot
-        for slot in lost_slots(view, lost)
-        if not slot.waits or any(equal_at.get(e.name, 0) <= backups_of(view, [e]).at_ns for e in slot.volumes)
+        each for each in lost_slots(view, lost) if not (each.waits and all(map(has_overtaken, each.volumes)))
     )
     return sorted({name for each in slots for name in each.backups.series})
+
+
+def unknown_series(view: View, lost: LostNode, catalog: Iterable[SeriesEntry]) -> list[str]:
+    """Name the series that a recovered cluster does not know, and that may have the data of the lost slots."""
+    slots = [each for each in lost_slots(view, lost) if any(map(is_in_doubt, each.volumes))]
+    volumes = [volume for each in slots for volume in each.volumes]
+    ids, names, slot_names = {e.id for e in volumes}, {e.name for e in volumes}, {e.name for e in slots}
+    return [
+        each.name for each in catalog if _may_be_of(each, ids, slot_names, names) and is_unknown(view, each)
+    ]
+
+
+def _may_be_of(series: SeriesEntry, ids: Set[str], slots: Set[str], names: Set[str]) -> bool:
+    """Tell whether a series is of one of these volumes or slots, or has the name of such a volume."""
+    source = series.source
+    return not ids.isdisjoint(source.lineages) or slot_name(source) in slots or source.volume in names
 
 
 def plan_recovery(
@@ -79,56 +107,69 @@ def plan_recovery(
     replaced: Collection[str],
     switches: Sequence[RecoverySwitch] = (),
     unreadable: str = "",
+    now_ns: int = 0,
 ) -> RecoveryPlan:
     """Plan the `switches`, without the volumes whose backups are newer, and then the restores.
 
-    Only the services `replaced` may lose present files by them. `unreadable` says why the destination has not answered.
+    Only the services `replaced` may lose present files by them, or get another copy than the best.
+    `unreadable` says why the destination has not answered.
     """
     if unknown := sorted(each for each in replaced if not view.find(Service, BY_NAME, each)):
         raise InvalidArgument(
             f"--replace: there is no service {listed(unknown)}; `covey service ls` lists them"
         )
     require_migrated(view, "a recovery")
-    all_series = without_replaced(view, all_series)
-    restores = _plan_restores(view, lost, all_series, replaced)
-    switches = _without_newer_backups(view, lost, switches, [each for _, each in restores])
+    best = BestCopies(view, KnownCopies(view, now_ns=now_ns), lost, replaced)
+    switches = [
+        e for e in switches if e.move.equal_at_ns or not any(map(is_in_doubt, switched_volumes(view, e)))
+    ]
+    restores = _plan_restores(best, all_series)
+    weighed = [each for _, each in restores]
+    switches = [best.checked_switch(e, weighed) for e in _without_newer_backups(best, switches, weighed)]
     if switches:
         after = Draft(view)
         for each in (each for each in switches if not each.skipped):
             foresee_move(after, each.move)
         held = {slot for each in switches if each.skipped for slot in each.slots}
-        restores = [
-            each for each in _plan_restores(after, lost, all_series, replaced) if each[0].name not in held
-        ]
-    known, steps = KnownCopies(view), list[RecoveryStep]()
-    switches = [
-        replace(each, warnings=(*each.warnings, *switch_warnings(view, known, each))) for each in switches
+        best = best._replace(view=after, known=KnownCopies(after, now_ns=now_ns))
+        restores = [each for each in _plan_restores(best, all_series) if each[0].name not in held]
+    cannot_read = f"cannot read its backups: {unreadable}"
+    steps = [
+        replace(each.step, skipped=cannot_read, is_note=False)
+        if unreadable and slot.backups.series
+        else each.step
+        for slot, each in restores
     ]
-    for slot, restore in restores:
-        step = replace(
-            restore.step, warnings=tuple(restore_warnings(known, restore, lost.ids if lost.is_gone else ()))
-        )
-        if unreadable and slot.backups.series:
-            step = replace(step, skipped=f"cannot read its backups: {unreadable}", is_note=False, warnings=())
-        steps.append(step)
-    named = {*(each.slot for each in steps), *(slot for each in switches for slot in each.slots)}
-    providers = {volume.id: e.step.slot for _, e in restores if not e.step.skipped for volume in e.volumes}
-    notes = {
-        e.slot: e
-        for e in (*_unplaced(view, lost), *_readers(view, lost, providers), *_global_backups(view, lost))
-    }
-    steps += (e for e in notes.values() if e.slot not in named and lost.service in ("", e.service))
+    steps += _notes(view, lost, steps, switches, [each for _, each in restores])
     is_manager = lost.node is not None and NodeRole.MANAGER in (lost.node.role, lost.node.spec.role)
     return RecoveryPlan(
         lost.name, lost.node is None, is_manager, tuple(steps), tuple(switches), lost.down_at_ns
     )
 
 
+def _notes(
+    view: View,
+    lost: LostNode,
+    steps: Sequence[RecoveryStep],
+    switches: Sequence[RecoverySwitch],
+    restores: Sequence[PlannedRestore],
+) -> list[RecoveryStep]:
+    """Name the slots that are affected, but have neither a step nor a switch."""
+    named = {*(each.slot for each in steps), *(slot for each in switches for slot in each.slots)}
+    providers = {volume.id: e.step.slot for e in restores if not e.step.skipped for volume in e.volumes}
+    notes = {
+        e.slot: e
+        for e in (*_unplaced(view, lost), *_readers(view, lost, providers), *_global_backups(view, lost))
+    }
+    return [e for e in notes.values() if e.slot not in named and lost.service in ("", e.service)]
+
+
 def _without_newer_backups(
-    view: View, lost: LostNode, switches: Sequence[RecoverySwitch], restores: Sequence[PlannedRestore]
+    best: BestCopies, switches: Sequence[RecoverySwitch], restores: Sequence[PlannedRestore]
 ) -> Sequence[RecoverySwitch]:
     """Plan the switches again without the volumes that get their backups. Their tasks wait for those, too."""
-    restored = {name for each in switches for name in volumes_from_backups(view, each, restores)}
+    view, known, lost, _ = best
+    restored = {name for each in switches for name in volumes_from_backups(view, known, each, restores)}
     if not restored:
         return switches
     equal_at = {name: each.move.equal_at_ns for each in switches for name in each.move.volumes}
@@ -139,11 +180,10 @@ def _without_newer_backups(
 
 
 def _plan_restores(
-    view: View, lost: LostNode, all_series: Sequence[SeriesEntry], replaced: Collection[str]
+    best: BestCopies, all_series: Sequence[SeriesEntry]
 ) -> list[tuple[LostSlot, PlannedRestore]]:
     """Plan the step of each slot, in the order of dependencies."""
-    slots = lost_slots(view, lost)
-    planner = _Planner(Draft(view), lost, {each.name: each for each in all_series}, replaced)
+    slots, planner = lost_slots(best.view, best.lost), _Planner(best, all_series)
     # A sidecar goes to the node of its main service. A dump comes with all its volumes, so it claims them first.
     by_need = sorted(
         slots, key=lambda e: (bool(e.spec.task.network_of), not planner.has_dump(e), planner.is_outdated(e))
@@ -154,7 +194,7 @@ def _plan_restores(
     mains_first = sorted((each.spec for each in slots), key=lambda each: bool(each.task.network_of))
     order = [each.name for each in dependencies_first(mains_first)]
     return [
-        (each, PlannedRestore(steps[each.name], planner.volumes.get(each.name, ())))
+        (each, PlannedRestore(steps[each.name], planner.copies.get(each.name, ())))
         for each in sorted(slots, key=lambda each: order.index(each.spec.name))
     ]
 
@@ -191,22 +231,27 @@ def _global_backups(view: View, lost: LostNode) -> Iterator[RecoveryStep]:
 class _Planner:
     """Plans one slot after the other. The draft has what the earlier steps will write, and is never committed."""
 
-    def __init__(
-        self, draft: Draft, lost: LostNode, series: dict[str, SeriesEntry], replaced: Collection[str]
-    ) -> None:
-        self._draft, self._lost, self._series, self._replaced = draft, lost, series, replaced
+    def __init__(self, best: BestCopies, all_series: Sequence[SeriesEntry]) -> None:
+        view, self._known, self._lost, self._replaced = self._best = best
+        self._draft, self._series = Draft(view), {each.name: each for each in all_series}
+        self._unknown = [each for each in all_series if is_unknown(view, each)]
         self._providers = dict[str, RecoveryStep]()  # by the id of a volume: the step that has its backup
-        self._known = KnownCopies(draft.base)
         self._names = self._known.node_names
         self._own = dict[str, list[SeriesEntry]]()
-        self.volumes = dict[str, Sequence[Volume]]()  # by slot: those that its step brings back
+        self.copies = dict[str, Sequence[tuple[Volume, KnownCopy]]]()  # by slot: what its step brings back
+
+    def _listed(self, slot: LostSlot) -> list[SeriesEntry]:
+        ids = {each.id for each in slot.volumes}
+        unknown = (
+            e for e in self._unknown if _may_be_of(e, ids, {slot.name}, {each.name for each in slot.volumes})
+        )
+        return [*filter(None, map(self._series.get, slot.backups.series)), *unknown]
 
     def own_series(self, slot: LostSlot) -> list[SeriesEntry]:
-        """List the newest series of a slot's lost data that have or had backups: its own, or its predecessor's."""
+        """List the best series of a slot's lost data that have or had backups: its own, or its predecessor's."""
         if slot.name not in self._own:
-            found = filter(None, map(self._series.get, slot.backups.series))
-            own = [each for each in found if (each.backups or each.unreadable) and self._is_for(slot, each)]
-            self._own[slot.name] = newest_series(self._draft.base, own)
+            own = [e for e in self._listed(slot) if (e.backups or e.unreadable) and self._is_for(slot, e)]
+            self._own[slot.name] = best_series(self._draft.base, slot.volumes, own)
         return self._own[slot.name]
 
     def _is_for(self, slot: LostSlot, series: SeriesEntry) -> bool:
@@ -229,9 +274,11 @@ class _Planner:
 
     def is_outdated(self, slot: LostSlot) -> bool:
         """Tell whether another slot has made a newer backup of a volume that they share."""
-        own = {each.source.volume: _newest_ns(each) for each in self.own_series(slot) if each.source.volume}
-        found = filter(None, map(self._series.get, slot.backups.series))
-        return any(_newest_ns(each) > own[each.source.volume] for each in found if each.source.volume in own)
+        own = {each.source.volume: each.backups[-1] for each in self.own_series(slot) if each.backups}
+        found = (
+            each for each in self._listed(slot) if each.backups and each.source.volume in own.keys() - {""}
+        )
+        return any(is_later(each.backups[-1], own[each.source.volume]) for each in found)
 
     def step(self, slot: LostSlot) -> RecoveryStep:
         """Plan the step of a slot."""
@@ -242,25 +289,55 @@ class _Planner:
         intact = {each.id for each in near if not is_restoring(each)}
         if len(intact) == len(slot.volumes):
             return self._intact(slot, step)
-        series = self.own_series(slot)
+        series, heirs = (
+            self.own_series(slot),
+            {id: e.id for e in slot.volumes for id in VolumeHistory(e).ancestors},
+        )
+        if why := self._later_backups(slot):
+            return replace(step, skipped=why)
         if not self.has_dump(slot):
-            series = [each for each in series if each.source.lineage not in {*intact, *self._providers}]
+            series = [e for e in series if heirs.get(e.source.lineage) not in {*intact, *self._providers}]
         if not series:
             return self._without_backup(slot, step, [e for e in slot.volumes if e.id not in intact])
-        saved = [e for e in slot.volumes if any(e.id in each.source.lineages for each in series)]
+        ids = {heirs.get(id) for each in series for id in each.source.lineages}
+        saved = [each for each in slot.volumes if each.id in ids]
         try:
-            chosen = choose_backups(list(self._series.values()), [each.name for each in series])
-            step = replace(
-                step,
-                backups=tuple(f"{each.series.name}:{each.backup.id}" for each in chosen),
-                backup_at_ns=min(each.backup.at_ns for each in chosen),
-            )
-            step = self._restore(slot, step, chosen, saved)
+            step = self._with_backups(slot, step, series, saved)
         except Refused as error:
             step = replace(step, skipped=f"`covey backup restore {slot.name}` is refused: {error}")
-        self.volumes[slot.name] = saved
         self._providers = dict.fromkeys((each.id for each in saved), step) | self._providers
         return step
+
+    def _later_backups(self, slot: LostSlot) -> str:
+        """Say that a slot has had another volume since the state was saved. That may have begun empty."""
+        later = later_backup(self._draft.base, slot.volumes, self._listed(slot))
+        if later is None or slot.service.name in self._replaced:
+            return ""
+        restore = self._command(Advice(AdviceKind.RESTORE_BACKUP, source=later.series.name))
+        return (
+            "it has got another volume since the cluster's state was saved, perhaps by an empty start; restore that "
+            f"one's backup of {time_text(later.backup)} ({restore}); to go on with the backups of its earlier "
+            f"volume: {self._best.anyway(slot.service.name)}"
+        )
+
+    def _with_backups(
+        self, slot: LostSlot, step: RecoveryStep, series: Sequence[SeriesEntry], saved: Sequence[Volume]
+    ) -> RecoveryStep:
+        """Plan the restore of these series. A dump brings the volumes that were saved beside it, lost or not."""
+        view = self._draft.base
+        volumes = [*slot.volumes, *volumes_of_slot(view, slot.service, slot.number)]
+        beside = (
+            self._series.get(name) for e in series for backup in e.backups[-1:] for name in backup.beside
+        )
+        listed = {e.name: e for e in (*without_discarded(view, volumes, filter(None, beside)), *series)}
+        chosen = choose_backups(list(listed.values()), [each.name for each in series])
+        step = replace(
+            step,
+            backups=tuple(f"{each.series.name}:{each.backup.id}" for each in chosen),
+            backup_at_ns=min(each.backup.at_ns for each in chosen),
+        )
+        self.copies[slot.name] = copies = list(backup_copies(self._known, saved, chosen))
+        return self._restore(slot, self._best.checked_step(PlannedRestore(step, copies)), chosen, saved)
 
     def _command(self, advice: Advice) -> str:
         return advice_command(advice, self._names)
@@ -369,18 +446,17 @@ class _Planner:
             users = (task for name, task in mounted_volumes(draft, node) if name in names)
             running = {name_of_service(draft, e.service_id) for e in users if e.desired_state.wants_up}
             step = replace(step, stop=tuple(sorted(running)))
-        if command:
-            return replace(step, skipped=_by_command(step))
+        if step.skipped or command:
+            return replace(step, skipped=step.skipped or _by_command(step), warnings=())
         if slot.service.name not in self._replaced and (risk := self._risk(slot, step, names)):
-            others = [e for each in saved for e in self._others(each) if e.kind not in BACKUP_KINDS]
-            if newer := ways_among(self._known, newer_copies(others, step.backup_at_ns)):
-                risk = f"it has a backup, but another copy may be newer: {newer}; {risk}"
-            anyway = Advice(AdviceKind.RECOVER, slot.service.name, node_id=self._lost.name, force=True)
+            risk = "; ".join((*step.warnings, risk))
             keep = (
                 "" if slot.waits else f"; to keep it: covey service update --accept-risk {slot.service.name}"
             )
             return replace(
-                step, skipped=f"{risk}; to replace that with the backup: {self._command(anyway)}{keep}"
+                step,
+                skipped=f"{risk}; to replace that with the backup: {self._best.anyway(slot.service.name)}{keep}",
+                warnings=(),
             )
         if plan is not None:
             foresee_restore(draft, plan)
@@ -410,10 +486,6 @@ class _Planner:
         if not step.force:
             return ""
         return f"node {step.node_name} has other data in volume {listed(sorted({e.name for e in there} or names))}"
-
-
-def _newest_ns(series: SeriesEntry) -> int:
-    return max((each.at_ns for each in series.backups), default=0)
 
 
 def _by_command(step: RecoveryStep) -> str:

@@ -258,6 +258,7 @@ class Chores:
         def mark(draft: Draft) -> None:
             if draft.get(SpareCopy, former.id) == former and _may_go_to_trash(draft, former):
                 draft.put(replace(former, is_leaving=True))
+                spares.update_pins(draft, [former.name])
 
         def forget(draft: Draft) -> None:
             if draft.get(SpareCopy, former.id) == leaving:

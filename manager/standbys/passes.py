@@ -7,12 +7,13 @@ from typing import NamedTuple, Protocol
 
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, ResourceExhausted, Unavailable
 from covey.model.names import listed
-from covey.model.objects import SpareCopy, Volume
+from covey.model.objects import SpareCopy, Volume, VolumeMark
 from covey.model.standbys import is_complete
 from covey.v1 import objects_pb2
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.trash_pb2 import PinTrash
+from covey.wire.codec import from_message, to_message
 from manager.standbys.progress import StandbyProgress
 
 
@@ -62,7 +63,8 @@ async def read_standbys(nodes: Nodes, job: Pass, *, durable: bool = True) -> pb.
     for each in held.standbys:
         progress = job.progress[each.name]
         if is_complete(job.volumes[each.name]):
-            progress.note_held(each.snapshot_id, each.equal_at_ns)
+            mark = from_message(each.mark, VolumeMark) if job.has_ids and each.mark.id else None
+            progress.note_held(each.snapshot_id, each.equal_at_ns, mark)
             if each.source_node_id == job.source_node_id:
                 progress.stamp = max(progress.stamp, each.stamp_ns)
     return held
@@ -80,7 +82,23 @@ def _lost_times(held: pb.StandbyList, job: Pass) -> Iterator[pb.CommitStandbys]:
                 equal_at_ns=progress.equal_at_ns,
                 source_node_id=job.source_node_id,
                 images=job.images,
+                marks=_messages({each.name: progress.mark} if progress.mark else {}),
             )
+
+
+def _messages(marks: Mapping[str, VolumeMark]) -> dict[str, objects_pb2.VolumeMark]:
+    return {name: to_message(each, objects_pb2.VolumeMark) for name, each in marks.items()}
+
+
+def _known_marks(job: Pass) -> dict[str, VolumeMark]:
+    """Return what the source of a pass must have at least, by name.
+
+    A pass that finds no change gives these to the standby. Otherwise each backup of a volume at rest would outrank it.
+    """
+    volumes = job.volumes.items() if job.has_ids else ()
+    return {
+        name: VolumeMark(e.id, e.generation, max(e.stamp, job.progress[name].stamp)) for name, e in volumes
+    }
 
 
 def _require_names(names: Iterable[str], job: Pass) -> None:
@@ -99,12 +117,9 @@ class DiskFull(ResourceExhausted):
 
 async def _take_snapshot(nodes: Nodes, job: Pass, held: pb.StandbyList) -> pb.TakenSnapshot:
     """Call the source of a pass. It refuses files that are older than the managers or the standby know them to be."""
-    request = pb.TakeSnapshot(names=job.volumes, standbys=held.standbys)
-    for name, volume in job.volumes.items() if job.has_ids else ():
-        stamp = max(volume.stamp, job.progress[name].stamp)
-        request.expected[name].CopyFrom(
-            objects_pb2.VolumeMark(id=volume.id, generation=volume.generation, stamp=stamp)
-        )
+    request = pb.TakeSnapshot(
+        names=job.volumes, standbys=held.standbys, expected=_messages(_known_marks(job))
+    )
     return (
         await nodes.call(NodeCallRequest(node_id=job.source_node_id, take_snapshot=request))
     ).taken_snapshot
@@ -133,7 +148,9 @@ async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Seq
         for volume in taken.volumes:
             await _send(nodes, job, volume)
             job.progress[volume.name].stamp = volume.stamp_ns
+    marks = _known_marks(job)
     commit = pb.CommitStandbys(
+        marks=_messages(marks),
         snapshot_id=taken.id,
         expected={each.name: each.snapshot_id for each in held.standbys},
         equal_at_ns=equal_at_ns,
@@ -141,8 +158,8 @@ async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Seq
         images=job.images,
     )
     await nodes.call(NodeCallRequest(node_id=job.node_id, commit_standbys=commit))
-    for progress in job.progress.values():
-        progress.note_held(taken.id, equal_at_ns)
+    for name, progress in job.progress.items():
+        progress.note_held(taken.id, equal_at_ns, marks.get(name))
     if not taken.unchanged:
         release = pb.ReleaseSnapshots(names=job.volumes, keep_id=taken.id)
         left = await nodes.call(NodeCallRequest(node_id=job.source_node_id, release_snapshots=release))

@@ -115,7 +115,9 @@ class StandbyPlanner:
             place_standby(draft, volume, "")
 
     def _set_aside(self, draft: Draft, volume: Volume, now_ns: int) -> None:
-        spares.set_aside(draft, volume, self.progress.of(volume, now_ns).equal_at_ns or 0)
+        progress = self.progress.of(volume, now_ns)
+        latest = volume.standby and progress.equal_at_ns and progress.latest(volume.standby)
+        spares.set_aside(draft, replace(volume, standby=latest) if latest and is_complete(volume) else volume)
 
     def _place(
         self, draft: Draft, nodes: StandbyNodes, each: StandbySet, now_ns: int, *, checks: bool
@@ -215,7 +217,7 @@ def _move(draft: Draft, volume: Volume, node_id: str, fault: str) -> None:
 
 def _take_back(draft: Draft, volume: Volume, former: SpareCopy) -> None:
     draft.delete(SpareCopy, former.id)
-    place_standby(draft, volume, former.node_id, equal_at_ns=former.files_ns)
+    place_standby(draft, volume, former.node_id, equal_at_ns=former.files_ns, mark=former.mark)
 
 
 def _leaves_at_ns(volumes: Sequence[Volume]) -> int:

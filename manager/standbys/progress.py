@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from covey.model.objects import Volume, VolumeStandby
+from covey.model.objects import Volume, VolumeMark, VolumeStandby
 from covey.model.standbys import StandbyStatus, late_after_ns, standby_node
 from covey.statemachine.backoff import doubled
 
@@ -26,6 +26,7 @@ class StandbyProgress:
     watched_since_ns: int
     snapshot_id: str = ""
     equal_at_ns: int | None = None
+    mark: VolumeMark | None = None
     stamp: int = 0
     due_ms: int = 0
     failures: int = 0
@@ -40,9 +41,15 @@ class StandbyProgress:
     no_other_node: str = ""
     lack_of_room: str | None = None  # until this leader has checked
 
-    def note_held(self, snapshot_id: str, equal_at_ns: int) -> None:
+    def note_held(self, snapshot_id: str, equal_at_ns: int, mark: VolumeMark | None = None) -> None:
         """The node has said what it has."""
-        self.snapshot_id, self.equal_at_ns = snapshot_id, equal_at_ns
+        self.snapshot_id, self.equal_at_ns, self.mark = snapshot_id, equal_at_ns, mark
+
+    def latest(self, stored: VolumeStandby) -> VolumeStandby:
+        """Return a standby with the time and the mark that this leader knows."""
+        if self.equal_at_ns is None:
+            return stored
+        return replace(stored, equal_at_ns=self.equal_at_ns, mark=self.mark)
 
     def note_snapshot(self) -> None:
         """The source has made a snapshot. If that had failed, its error is outdated, however long the copy takes."""
@@ -77,11 +84,11 @@ class StandbyProgress:
         state = replace(stored, is_late=is_late, fault=(pause or self.error) if is_shown else "")
         if self.lack_of_room is not None:
             state = replace(state, no_room=self.lack_of_room or self.image_error)
-        if equal_at_ns >= stored.replaced_ns:
+        if equal_at_ns >= stored.replaced_ns or self.mark:
             state = replace(state, replaced_ns=0)
         is_first = bool(equal_at_ns) != bool(stored.equal_at_ns)
         if state != stored or is_first or pause:  # during a pause, the list of copies needs the exact time
-            state = replace(state, equal_at_ns=equal_at_ns)
+            state = self.latest(state)
         return replace(state, has_restarted=False) if self.due_ms and not self.failures else state
 
     def status(
@@ -104,6 +111,7 @@ class StandbyProgress:
             fault=stored.fault or self.error,
             no_room=stored.no_room,
             no_other_node=self.no_other_node,
+            mark=self.latest(stored).mark if at_ns else None,
         )
 
 

@@ -129,5 +129,9 @@ class StandbyLoop:
             await read_standbys(self.nodes, self._chores.find(source_node_id, name)[1])
             return self._statuses_of(source_node_id, names)
 
+    async def store_progress(self) -> None:
+        """Store what has been read of the standbys whose sources are lost."""
+        await self._chores.plan()
+
     def _statuses_of(self, source_node_id: str, names: Collection[str]) -> list[StandbyStatus]:
         return [e for e in self.statuses() if e.source_node_id == source_node_id and e.volume in names]

@@ -2,6 +2,7 @@
 
 # shell: handles a request
 
+import time
 from collections.abc import AsyncIterator, Sequence
 
 from covey.derived.known_copies import KnownCopies
@@ -75,9 +76,8 @@ class StandbyServer:
         self, request: pb.ListKnownCopiesRequest, caller: Caller
     ) -> AsyncIterator[pb.ListKnownCopiesResponse]:
         standbys = self.leading_loop().statuses()
-        found = ((records.at_place(self._store, e.source_node_id, e.volume), e.equal_at_ns) for e in standbys)
-        equal_at = {volume.id: at_ns for volume, at_ns in found if volume is not None}
-        known = KnownCopies(self._store, equal_at)
+        found = ((records.at_place(self._store, e.source_node_id, e.volume), e) for e in standbys)
+        known = KnownCopies(self._store, {v.id: e for v, e in found if v is not None}, time.time_ns())
         # The leader does its other work between two pages.
         for names in split_pages(sorted(set(request.volumes)) or known.names()):
             for page in split_pages(

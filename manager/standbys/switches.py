@@ -77,7 +77,10 @@ def made_directories(answer: StandbyList, marks: Mapping[str, VolumeMark]) -> tu
 
 
 async def read_times(view: View, loop: StandbyLoop, moves: Sequence[PlannedMove]) -> dict[str, int]:
-    """Ask the ready targets of switches until when their standbys have all writes, by the names of the volumes."""
+    """Ask the ready targets of switches until when their standbys have all writes, by the names of the volumes.
+
+    The store then has their marks, by which a recovery compares them with other copies.
+    """
     found, turns = dict[str, int](), asyncio.Semaphore(READS_AT_ONCE)
 
     async def read(move: PlannedMove) -> None:
@@ -92,6 +95,7 @@ async def read_times(view: View, loop: StandbyLoop, moves: Sequence[PlannedMove]
     async with asyncio.TaskGroup() as group:
         for move in (each for each in moves if not node_fault(view, each.to_node_id)):
             group.create_task(read(move), name="read a standby")
+    await loop.store_progress()
     return found
 
 

@@ -13,7 +13,17 @@ from covey.model.binding_owners import node_owner
 from covey.model.data_waits import counted_state
 from covey.model.names import node_name
 from covey.model.nodes.conditions import is_schedulable
-from covey.model.objects import Binding, BindingUser, MissingData, Node, Retirement, Task, Volume, binding_id
+from covey.model.objects import (
+    Binding,
+    BindingUser,
+    Fork,
+    MissingData,
+    Node,
+    Retirement,
+    Task,
+    Volume,
+    binding_id,
+)
 from covey.model.one_offs import starts_once
 from covey.model.reasons import TaskReason, with_error
 from covey.model.specs import Mount
@@ -105,7 +115,7 @@ class Binder:
         has_data = self._wanted.is_written(left) and not left.is_remote
         if not self._view.bindings_to(left):
             if has_data and is_out_of_reach(draft, left):
-                left = spares.keep_survivors(draft, left)
+                left = spares.end_standby(draft, left)
             if has_data or left.state not in USABLE:
                 stays = new.home != left.home and any(each.volume_options for each in want.mounts)
                 retirement = None if stays else records.PINNED if has_data else Retirement()
@@ -115,6 +125,8 @@ class Binder:
                 records.remove(draft, left)
         if not has_data:
             return
+        if not (new.forks or is_folder(new.name)):
+            records.amend(draft, records.forked(draft.get(Volume, new.id) or new, left, Fork(is_empty=True)))
         is_new_member = self._is_new_member(task, want)
         self._left = MissingData(left.name, left.home, node_name(home), DataState.EMPTY)
         self._left = replace(self._left, is_lost=new.home == left.home, is_new_member=is_new_member)

@@ -11,8 +11,18 @@ from msgspec.structs import replace
 from covey.ids import new_id
 from covey.model.binding_owners import is_of_node
 from covey.model.names import node_name
-from covey.model.objects import Binding, Node, Retirement, Volume, VolumeOperation, binding_id
+from covey.model.objects import (
+    Binding,
+    Fork,
+    Node,
+    Retirement,
+    Volume,
+    VolumeMark,
+    VolumeOperation,
+    binding_id,
+)
 from covey.model.states import VolumeFault, VolumeState
+from covey.model.volume_history import with_fork
 from covey.model.volume_states import USABLE, VolumeEvent, check_change
 from covey.model.volumes import is_folder
 from manager.store.draft import Draft
@@ -57,6 +67,20 @@ def place(draft: Draft, node: Node, name: str, now_ns: int, *, stack: str = "") 
 def find(draft: Draft, volume: Volume) -> Volume:
     """Record a directory that a node has reported."""
     return _store(draft, VolumeEvent.FIND, volume)
+
+
+def forked(volume: Volume, left: Volume, how: Fork) -> Volume:
+    """Return a volume whose id and generation have taken the place of those of `left`, for the caller to store.
+
+    A node may report restored files before the restore says what they are. That fork is then completed.
+    """
+    to, forks = VolumeMark(volume.id, volume.generation), volume.forks
+    if left.id != volume.id:
+        forks = (*(each for each in forks if each not in left.forks), *left.forks)
+    elif forks and forks[-1].to == to:
+        return replace(volume, forks=(*forks[:-1], replace(how, to=to, left=forks[-1].left)))
+    fork = replace(how, to=to, left=VolumeMark(left.id, left.generation))
+    return replace(volume, forks=with_fork(forks, fork))
 
 
 def confirm(draft: Draft, volume: Volume) -> Volume:
@@ -109,7 +133,10 @@ def leave(
     if is_home:
         origin = volume.id if volume.is_marked else volume.origin
         old = replace(old, origin=origin, created_ns=volume.created_ns, is_written=volume.is_written)
-        old = replace(old, fault=old.fault or volume.fault)
+        old = replace(old, fault=old.fault or volume.fault, was_in_use=volume.was_in_use)
+        sent = volume.standby.mark if volume.standby else None
+        stamp = max(volume.stamp, sent.stamp if sent else 0)
+        old = replace(old, files=VolumeMark(volume.id, volume.generation, stamp) if stamp else None)
     return _store(draft, VolumeEvent.LEAVE, old)
 
 
@@ -135,6 +162,7 @@ def _ready_at(draft: Draft, volume: Volume, home: Node) -> Volume:
         if is_of_node(binding):
             draft.delete(Binding, binding.id)
     ready = replace(volume, state=VolumeState.READY, fault=VolumeFault.NONE, retirement=None, left_ns=0)
+    ready = replace(ready, files=None, was_in_use=False)
     if ready.standby is not None and home.id != volume.home:  # the directory there may need its own restart
         ready = replace(ready, standby=replace(ready.standby, has_restarted=False))
     return replace(ready, home=home.id, home_name=node_name(home))

@@ -22,6 +22,7 @@ from covey.model.names import node_name
 from covey.model.objects import (
     BackupSeries,
     Binding,
+    Fork,
     MountInspection,
     Node,
     Revision,
@@ -31,6 +32,7 @@ from covey.model.objects import (
 )
 from covey.model.services.timeline import may_have_run
 from covey.model.states import VolumeFault
+from covey.model.volume_history import branch_of
 from covey.model.volume_marks import fault_of, mark_of, owner_of
 from covey.model.volume_states import BUSY, IN_DOUBT, MISSING, NEW, OLD, READY, is_told
 from covey.model.volumes import is_folder, volume_name
@@ -141,14 +143,14 @@ class _Report:
         """Store what the directory of a volume says. A higher generation means that a person has restored other files."""
         draft, after = self._draft, _described(volume, directory)
         if after.generation > volume.generation and volume.state not in (BUSY, OLD) and not self._is_unheard:
-            after = replace(
-                after, standby=spares.note_new_files(draft, volume, self._now_ns).standby, is_written=True
-            )
+            after = replace(after, standby=spares.note_new_files(draft, volume).standby, is_written=True)
             if volume.is_written:
                 note_rewound(draft, volume)
         if after.generation > volume.generation:
             operation = after.operation and replace(after.operation, undo=None)
             after = replace(after, awaits_dump=False, operation=operation)
+            is_chosen = not (volume.fault or volume.state is OLD or self._is_unheard)
+            after = records.forked(after, volume, Fork(parent=directory.source, discards=is_chosen))
         if after.operation is not None and after.operation.before in (NEW, MISSING):
             after = replace(after, operation=replace(after.operation, before=READY))
         if volume.state in (NEW, MISSING):
@@ -190,7 +192,19 @@ def _described(volume: Volume, directory: ReportedVolume) -> Volume:
         is_remote=directory.shared,
         stack=volume.stack or directory.stack,
         copied_from=directory.copied_from,
+        files=_files_of(volume, directory),
+        was_in_use=volume.was_in_use and volume.state is OLD,
     )
+
+
+def _files_of(volume: Volume, directory: ReportedVolume) -> VolumeMark | None:
+    """Say of which other volume a directory is a copy. A restore into it raises a generation that no volume has had."""
+    mark, known = directory.mark or VolumeMark(), volume.files
+    if not volume.meta.version:
+        return None if mark.id == volume.id else mark if mark.id else directory.source
+    if known is None or mark.id in ("", volume.id):
+        return known
+    return mark if branch_of(mark) == branch_of(known) else directory.source
 
 
 def _remove(draft: Draft, volume: Volume) -> None:
@@ -241,9 +255,16 @@ def note_status(draft: Draft, before: Task, after: Task) -> None:
 def node_silent(draft: Draft, node: Node) -> None:
     """Store which volumes the tasks of a node that has gone down may have written to. The tasks may not stay."""
     tasks = draft.find(Task, BY_NODE, node.id)
+    everything = [
+        each.id for each in draft.find(Volume, BY_NODE, node.id)
+    ]  # for tasks from before the migration
+    running = (each for each in tasks if may_have_run(each) and not each.status.state.terminal)
+    mounted = {id for each in running for id in each.volume_ids or everything}
     for volume in draft.find(Volume, BY_NODE, node.id) if is_migrated(draft) else ():
         if not volume.is_written and volume.state is not OLD and counts_as_written(draft, volume, tasks):
-            records.amend(draft, replace(volume, is_written=True))
+            volume = records.amend(draft, replace(volume, is_written=True))
+        if volume.id in mounted and volume.is_marked and volume.state is not OLD:
+            records.amend(draft, replace(volume, was_in_use=True))
 
 
 def node_removed(draft: Draft, node: Node) -> None:

@@ -1,11 +1,10 @@
 """Keeps the records of former standbys and of nodes' trash, and pins what must survive (`SpareCopy`).
 
-A pin names a volume that is out of reach. It ends when that is back, or while it is missing and a better copy can be
-reached. Once the volume has gone on from something older, only the user ends it, by restoring or deleting the entry.
+`covey.derived.copy_ranking` has the rule for pins.
 """
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
@@ -13,19 +12,17 @@ from covey import limits
 from covey.derived.known_copies import (
     BACKUP_KINDS,
     PINNED_FOR_GOOD,
-    CopyKind,
     KnownCopies,
-    has_replaced_files,
-    is_back,
+    directory_mark,
     is_out_of_reach,
     is_up,
 )
 from covey.model.assignments import ReportedTrash, TrashReport
-from covey.model.backups import Backup
 from covey.model.chosen_backups import series_with
-from covey.model.objects import BackupSeries, Binding, SpareCopy, Volume, location_id
+from covey.model.objects import BackupSeries, Binding, SpareCopy, Volume, VolumeMark, location_id
 from covey.model.standbys import is_complete
 from covey.model.states import VolumeFault, VolumeState
+from covey.model.volume_history import branch_of
 from covey.model.volume_states import has_directory
 from covey.model.volumes import is_volume_name
 from covey.trash.entries import UNSENT_CAUSE, entry_id
@@ -51,18 +48,18 @@ def is_named(view: View, volume: Volume) -> bool:
 # --- former standbys ---
 
 
-def set_aside(draft: Draft, volume: Volume, equal_at_ns: int = 0) -> None:
-    """Record the standby of a volume, which ends or gets another node. `equal_at_ns` may be more exact than its own."""
+def set_aside(draft: Draft, volume: Volume) -> None:
+    """Record the standby of a volume, which ends or gets another node."""
     if (standby := volume.standby) is not None and is_complete(volume):
         id = entry_id(f"{volume.id} {standby.node_id} {volume.meta.version}")
-        files_ns = equal_at_ns or standby.equal_at_ns
         spare = SpareCopy(location_id(standby.node_id, id), name=volume.name, node_id=standby.node_id)
-        spare = replace(spare, entry_id=id, files_ns=files_ns, volume_id=volume.id, source_id=volume.id)
-        draft.put(replace(spare, is_standby=True, is_removed=has_replaced_files(draft, volume, files_ns)))
+        spare = replace(spare, entry_id=id, files_ns=standby.equal_at_ns, mark=standby.mark, is_standby=True)
+        is_replaced = standby.mark is None and standby.equal_at_ns < standby.replaced_ns
+        draft.put(replace(spare, volume_id=volume.id, source_id=volume.id, is_removed=is_replaced))
 
 
-def _end_standby(draft: Draft, volume: Volume) -> Volume:
-    """End the standby of a volume, and see to it that no former one is taken up again."""
+def end_standby(draft: Draft, volume: Volume) -> Volume:
+    """End the standby of a volume, and see to it that no former one is taken up again. Returns it as stored."""
     now = draft.get(Volume, volume.id) or volume
     if now.standby is not None:
         set_aside(draft, now)
@@ -99,66 +96,34 @@ def is_outdated(view: View, spare: SpareCopy) -> bool:
     if source is None or source.standby is None or spare.pinned_for:
         return False
     is_near = is_up(view, source.standby.node_id) and not is_out_of_reach(view, source)
+    if (mark := source.standby.mark) and spare.mark:
+        return is_near and branch_of(mark) == branch_of(spare.mark) and mark.stamp >= spare.mark.stamp
     return is_near and source.standby.equal_at_ns >= spare.files_ns
 
 
 # --- pins ---
 
 
-def keep_survivors(draft: Draft, volume: Volume) -> Volume:
-    """Keep the best that is left of a volume whose files are about to be given up, although nobody has removed them.
-
-    Returns the volume as it is stored now.
-    """
-    now = _end_standby(draft, volume)
-    pin_survivors(draft, volume)
-    return now
+def keep_survivors(draft: Draft, volume: Volume) -> None:
+    """Pin the best that is left of a lost volume whose record is about to go. Only the user ends these pins."""
+    end_standby(draft, volume)
+    update_pins(draft, [volume.name])
 
 
-def pin_survivors(draft: Draft, volume: Volume, *, is_final: bool = False) -> None:
-    """Pin what may be the best surviving copy of a volume that is out of reach, and release what is not.
-
-    `is_final`: the volume goes on from other files, so its return ends no pin.
-    """
-    leaving = [e for e in draft.find(Volume, BY_VOLUME, volume.name) if e.retirement and is_migrated(draft)]
-    if not leaving and all(each.is_removed for each in draft.find(SpareCopy, BY_VOLUME, volume.name)):
-        return  # the list reads all volumes
-    known = KnownCopies(draft).beside(volume)
-    # The files that a user has just chosen in its place count with the moment that they had before.
-    before = (each for each in KnownCopies(draft.base).beside(volume) if each.kind == CopyKind.OLD)
-    better = [*known, *(each for each in before if draft.find(Binding, BY_BOUND, each.id))]
-    for each in known:
-        is_needed = not each.is_removed and not any(other.stands_for(each) for other in better)
-        pin = (PINNED_FOR_GOOD if is_final else volume.id) if is_needed else ""
-        if (spare := draft.get(SpareCopy, each.id)) is not None and spare.pinned_for in ("", volume.id):
-            draft.put(replace(spare, pinned_for=pin))
-        for old in (e for e in leaving if e.id == each.id and pin):
-            if (
-                old.retirement
-                and not old.retirement.is_permanent
-                and old.retirement.pinned_for in ("", volume.id)
-            ):
-                records.amend(draft, replace(old, retirement=replace(old.retirement, pinned_for=pin)))
-
-
-def update_pins(draft: Draft) -> None:
-    """Release the pins whose data is back, and set those for all data that is out of reach."""
-    names = {each.name for each in draft.find(Volume, BY_STATE, VolumeState.OLD) if each.retirement}
-    for spare in list(draft.all(SpareCopy)):
-        if is_back(draft, spare):
-            draft.put(replace(spare, pinned_for=""))
-        if not spare.is_removed:
-            names.add(spare.name)
-    for name in sorted(names):
-        for volume in _lost(draft, name):
-            pin_survivors(draft, volume)
-
-
-def _lost(view: View, name: str) -> list[Volume]:
-    """List the current volumes of a name whose data is out of reach."""
-    found = (e for e in view.find(Volume, BY_VOLUME, name) if e.is_written and e.state is not VolumeState.OLD)
-    lost = [each for each in found if is_out_of_reach(view, each)]
-    return lost and [each for each in KnownCopies(view).current(name) if each in lost]
+def update_pins(draft: Draft, names: Iterable[str] | None = None) -> None:
+    """Give each copy of these names, or of all, that is in a trash or on its way there the pin that it needs."""
+    leaving = (each for each in draft.find(Volume, BY_STATE, VolumeState.OLD) if is_migrated(draft))
+    olds = {e.id: e for e in leaving if e.retirement and not e.retirement.is_permanent}
+    spares = {e.id: e for e in draft.all(SpareCopy) if e.pinned_for or not (e.is_removed or e.is_permanent)}
+    known = KnownCopies(draft)
+    if names is None:
+        names = {each.name for each in olds.values()} | {each.name for each in spares.values()}
+    for copy in [each for name in sorted(names) for each in known.of_volume(name)]:
+        if (spare := spares.get(copy.id)) is not None:
+            draft.put(replace(spare, pinned_for=known.pin_of(copy, spare.pinned_for)))
+        elif (old := olds.get(copy.id)) is not None and old.retirement is not None:
+            pin = known.pin_of(copy, old.retirement.pinned_for)
+            records.amend(draft, replace(old, retirement=replace(old.retirement, pinned_for=pin)))
 
 
 # --- what nodes report ---
@@ -187,22 +152,29 @@ def _first_seen(
     draft: Draft, node_id: str, entry: ReportedTrash, known: SpareCopy | None, now_ns: int
 ) -> SpareCopy:
     """Describe a new entry. The managers pin or date what they put there; the rest is the user's doing."""
+    was = draft.base.get(Volume, entry.volume_id) or Volume()
+    mark = _mark_of(entry, was) if is_migrated(draft) else None
     if known is None:
-        was = draft.base.get(Volume, entry.volume_id) or Volume()
         pin = was.retirement.pinned_for if was.retirement else ""
         if entry.is_pinned and not pin:  # the store may lack the reason, as after a restore of the cluster
-            pin = next((each.id for each in _lost(draft, entry.name)), PINNED_FOR_GOOD)
+            lost = (e for e in KnownCopies(draft).current(entry.name) if is_out_of_reach(draft, e))
+            pin = mark.id if mark else next((each.id for each in lost), PINNED_FOR_GOOD)
         is_kept = entry.files_ns or entry.is_permanent or entry.is_pinned or entry.cause == UNSENT_CAUSE
         is_rejected = was.retirement is not None and was.fault is VolumeFault.GONE_BACK
         known = SpareCopy(location_id(node_id, entry.id), name=entry.name, node_id=node_id, entry_id=entry.id)
         known = replace(known, is_removed=is_rejected or not is_kept, pinned_for=pin)
         known = replace(known, volume_id=entry.volume_id if is_migrated(draft) else "")
     files_ns, removed_ns = (max(0, min(ns, now_ns or ns)) for ns in (entry.files_ns, entry.removed_ns))
-    # A new leader may know only an early moment of a standby. Its volume may have been given up for a worse copy.
-    is_underrated = known.is_standby and files_ns > known.files_ns + limits.copy_moments_apart_ns
-    if is_underrated and not (known.source_id or known.is_removed or known.pinned_for):
-        known = replace(known, pinned_for=PINNED_FOR_GOOD)
-    return replace(known, is_standby=False, is_leaving=False, files_ns=files_ns, removed_ns=removed_ns)
+    known = replace(known, mark=mark or known.mark, files_ns=files_ns, removed_ns=removed_ns)
+    return replace(known, is_standby=False, is_leaving=False)
+
+
+def _mark_of(entry: ReportedTrash, was: Volume) -> VolumeMark | None:
+    """Say how far the files of an entry go. They were the directory of the volume `was`, if that has an id."""
+    is_own = entry.mark and (was.files is None or branch_of(was.files) == branch_of(entry.mark))
+    if is_own and entry.mark and entry.mark.id:
+        return directory_mark(was, entry.mark)
+    return directory_mark(was) if was.state is VolumeState.OLD else None
 
 
 def note_ended_entries(draft: Draft, node_id: str) -> None:
@@ -230,7 +202,7 @@ def _date_restored(draft: Draft, entry: SpareCopy) -> None:
 
 def note_removed(draft: Draft, volume: Volume) -> None:
     """Record that a user has removed a volume. What else there is of its data stays listed, and may expire."""
-    _end_standby(draft, volume)
+    end_standby(draft, volume)
     has_series = any(volume.name in (each.source.volume, *each.volumes) for each in draft.all(BackupSeries))
     if not has_series and all(each.is_removed for each in draft.find(SpareCopy, BY_VOLUME, volume.name)):
         return  # a prune may remove thousands
@@ -243,38 +215,19 @@ def note_removed(draft: Draft, volume: Volume) -> None:
             draft.put(replace(spare, is_removed=True))
 
 
-def note_new_files(draft: Draft, volume: Volume, now_ns: int) -> Volume:
-    """Record that a user has replaced the files of a volume. If that is by a backup, `note_chosen_backups` follows.
+def note_new_files(draft: Draft, volume: Volume) -> Volume:
+    """Record that a user has replaced the files of a volume. The caller stores the fork.
 
     Pass the volume as it was with its earlier files. Returns it as it is stored now.
     """
     now = draft.get(Volume, volume.id) or volume
     if is_out_of_reach(draft, volume) and volume.state is not VolumeState.OLD:
-        now = _end_standby(draft, volume)
-        pin_survivors(draft, volume, is_final=True)
-    elif now.standby is not None:
-        now = records.amend(draft, replace(now, standby=replace(now.standby, replaced_ns=now_ns)))
-    for spare in (e for e in draft.find(SpareCopy, BY_VOLUME, volume.name) if e.pinned_for == volume.id):
-        draft.put(replace(spare, pinned_for=PINNED_FOR_GOOD))
-    emptied = [
-        e
-        for e in draft.find(Binding, BY_BOUND, volume.id)
-        if e.replaced_id and not (now.operation or volume.fault)
-    ]
-    for binding in emptied:
+        now = end_standby(draft, volume)
+    for binding in () if now.operation or volume.fault else draft.find(Binding, BY_BOUND, volume.id):
         draft.put(replace(binding, replaced_id=""))
-    # The backups since an empty start are later than the files that now take its place, but not better.
     for series in series_with(draft.all(BackupSeries), volume.id):
-        draft.put(replace(series, chosen_at_ns=1 if emptied else 0, chosen_id=""))
+        draft.put(replace(series, chosen_at_ns=0, chosen_id=""))
     return now
-
-
-def note_chosen_backups(draft: Draft, volume: Volume, chosen: Mapping[str, Backup]) -> None:
-    """Record that a volume goes on from these backups, by series. Until it has another, a recovery takes the same."""
-    last_ns = max((each.at_ns for each in chosen.values()), default=0)
-    for each in series_with(draft.all(BackupSeries), volume.id):
-        backup = chosen.get(each.id, Backup(at_ns=last_ns))
-        draft.put(replace(each, chosen_at_ns=backup.at_ns, chosen_id=backup.id))
 
 
 def forget_node(draft: Draft, node_id: str) -> None:

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from covey.model.objects import Volume, VolumeStandby
+from covey.model.objects import Volume, VolumeMark, VolumeStandby
 from covey.model.standbys import standby_node
 from manager.store.draft import Draft
 from manager.store.view import BY_STANDBY, View
@@ -21,11 +21,16 @@ def with_standbys(view: View) -> Sequence[Volume]:
 
 
 def place_standby(
-    draft: Draft, volume: Volume, node_id: str, fault: str = "", equal_at_ns: int = 0
+    draft: Draft,
+    volume: Volume,
+    node_id: str,
+    fault: str = "",
+    equal_at_ns: int = 0,
+    mark: VolumeMark | None = None,
 ) -> Volume:
     """Let the standby of a volume begin again on a node, or have none because of `fault`."""
     replaced_ns = volume.standby.replaced_ns if volume.standby else 0
-    standby = VolumeStandby(node_id, equal_at_ns, fault=fault, replaced_ns=replaced_ns)
+    standby = VolumeStandby(node_id, equal_at_ns, fault=fault, replaced_ns=replaced_ns, mark=mark)
     return records.amend(draft, replace(volume, standby=standby))
 
 

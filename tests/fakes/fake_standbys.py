@@ -8,10 +8,11 @@ from msgspec.structs import replace
 from covey.errors import AlreadyExists, Conflict, Corrupt, NotFound, ResourceExhausted
 from covey.model.assignments import ReportedVolume
 from covey.model.objects import VolumeMark
+from covey.model.volume_marks import SNAPSHOT_STEP
+from covey.v1 import objects_pb2, trash_pb2
 from covey.v1 import standbys_pb2 as pb
-from covey.v1 import trash_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
-from covey.wire.codec import from_message
+from covey.wire.codec import from_message, to_message
 from tests.fakes.fake_volume_disk import FakeVolume, FakeVolumeDisk, Rows, TrashEntry
 
 
@@ -26,6 +27,7 @@ class Committed(NamedTuple):
     equal_at_ns: int
     source_node_id: str
     is_promoted: bool = False
+    mark: VolumeMark | None = None
 
 
 @dataclass
@@ -85,7 +87,9 @@ class FakeStandbys(FakeVolumeDisk):
             held.promoted = name in self.volumes and self.volumes[name].is_promoted
             held.volume_created_ns = self.volumes[name].created_ns if name in self.volumes else 0
             if standby := self.standbys.get(name):
-                held.snapshot_id, held.equal_at_ns, held.source_node_id, _ = standby
+                held.snapshot_id, held.equal_at_ns, held.source_node_id, _, mark = standby
+                if mark is not None:
+                    held.mark.CopyFrom(to_message(mark, objects_pb2.VolumeMark))
                 held.stamp_ns = self.snapshots[name][standby.snapshot_id].stamp_ns
         return NodeCallResponse(standbys=found)
 
@@ -130,7 +134,7 @@ class FakeStandbys(FakeVolumeDisk):
         """Raise the stamp for a snapshot. That causes no report."""
         on_change, self.on_change = self.on_change, lambda: None
         try:
-            return self.raise_stamp(name).stamp
+            return self.raise_stamp(name, step=SNAPSHOT_STEP).stamp
         finally:
             self.on_change = on_change
 
@@ -153,12 +157,17 @@ class FakeStandbys(FakeVolumeDisk):
                 != self.snapshots[name][id].data_id
             ):
                 self.put_in_trash(
-                    TrashEntry(name, replaced.rows, cause="replace-standby", files_ns=old.equal_at_ns)
+                    TrashEntry(
+                        name,
+                        replaced.rows,
+                        cause="replace-standby",
+                        files_ns=old.equal_at_ns,
+                        standby_mark=old.mark,
+                    )
                 )
-            if old and old.snapshot_id == id:
-                equal_at_ns = max(equal_at_ns, old.equal_at_ns)
             is_promoted = name in self.volumes and self.volumes[name].is_promoted
-            self.standbys[name] = Committed(id, equal_at_ns, request.source_node_id, is_promoted)
+            mark = from_message(request.marks[name], VolumeMark) if name in request.marks else None
+            self.standbys[name] = Committed(id, equal_at_ns, request.source_node_id, is_promoted, mark)
             self._keep_only(name)
 
     def _release_snapshots(self, request: pb.ReleaseSnapshots) -> NodeCallResponse:
@@ -199,7 +208,7 @@ class FakeStandbys(FakeVolumeDisk):
                 entry = TrashEntry(
                     name, rows, id=request.entry_id, cause="remove-standby", is_pinned=request.pin
                 )
-                entry.files_ns = self.standbys[name].equal_at_ns
+                entry.files_ns, entry.standby_mark = self.standbys[name].equal_at_ns, self.standbys[name].mark
                 kept += self.put_in_trash(entry)
             self.standbys.pop(name, None)
             self.snapshots.pop(name, None)

@@ -43,6 +43,7 @@ class FakeVolume:
     is_subvolume: bool = False
     is_promoted: bool = False
     wants_subvolume: bool = False
+    source: VolumeMark | None = None
 
 
 @dataclass
@@ -61,6 +62,11 @@ class TrashEntry:
     kept_since_ns: int = 0
     mark: VolumeMark = field(default_factory=VolumeMark)
     volume_id: str = ""
+    standby_mark: VolumeMark | None = None
+
+    @property
+    def files_mark(self) -> VolumeMark | None:
+        return self.standby_mark or (self.mark if self.mark.id else None)
 
 
 @dataclass
@@ -179,13 +185,13 @@ class FakeVolumeDisk:
         self._mark(name)
         return self.volumes[name].mark if stamp is None else self._stamp(name, expected.id, stamp)
 
-    def raise_stamp(self, name: str, at_least: int = 0) -> VolumeMark:
+    def raise_stamp(self, name: str, at_least: int = 0, step: int = 1) -> VolumeMark:
         """Raise the stamp of a directory that is the volume which the node was told, and return its mark."""
         volume = self.told.in_use(name) if self.told.is_current else None
         if volume is None or volume.is_remote or fault_of(volume, self.directory(name)):
             return self.volumes[name].mark
         self._mark(name)
-        return self._stamp(name, volume.id, at_least)
+        return self._stamp(name, volume.id, max(at_least, self.volumes[name].mark.stamp + step))
 
     def _stamp(self, name: str, id: str, at_least: int) -> VolumeMark:
         volume = self.volumes[name]
@@ -197,7 +203,12 @@ class FakeVolumeDisk:
     # --- what people do ---
 
     def replace_files(
-        self, name: str, rows: Rows, mark: VolumeMark | None = None, cause: str = "restore"
+        self,
+        name: str,
+        rows: Rows,
+        mark: VolumeMark | None = None,
+        cause: str = "restore",
+        entry: TrashEntry | None = None,
     ) -> ReportedVolume:
         """Restore files. They get the id of `mark`, or else of the told volume, and a higher generation and stamp."""
         self.make_way(name)
@@ -206,7 +217,7 @@ class FakeVolumeDisk:
             self.put_in_trash(self._entry(name, cause))
         volume = self.create(name)
         volume.data_id, volume.rows, volume.restored_ns = self.new_id(), rows, self.now_ns()
-        volume.mark = restored
+        volume.mark, volume.source = restored, entry and entry.files_mark
         self.on_change()
         return self.directory(name)
 
@@ -258,7 +269,9 @@ class FakeVolumeDisk:
         """Take a volume out of the trash. The node has no directory of its name."""
         self.trash.remove(entry)
         mark, now_ns = self._restored_mark(entry.name, None, entry.mark), self.now_ns()
-        self.volumes[entry.name] = FakeVolume(self.new_id(), entry.rows, mark, now_ns, now_ns)
+        self.volumes[entry.name] = FakeVolume(
+            self.new_id(), entry.rows, mark, now_ns, now_ns, source=entry.files_mark
+        )
         self.on_change()
 
     # --- reports ---
@@ -275,11 +288,15 @@ class FakeVolumeDisk:
             mark=volume.mark,
             is_written=bool(volume.rows or volume.restored_ns),
             stack=volume.stack,
+            source=volume.source,
         )
 
     def trash_report(self) -> TrashReport:
         entries = (
-            ReportedTrash(**{name: getattr(each, name) for name in ReportedTrash.__struct_fields__})
+            ReportedTrash(
+                **{name: getattr(each, name) for name in ReportedTrash.__struct_fields__}
+                | {"mark": each.files_mark}
+            )
             for each in self.trash
         )
         return TrashReport(tuple(entries), tuple(sorted(self.removed)))

@@ -6,11 +6,11 @@ from collections import Counter
 import pytest
 from msgspec.structs import replace
 
-from covey.derived.known_copies import KnownCopies
+from covey.derived.known_copies import KnownCopies, KnownCopy
 from covey.model import volume_marks
 from covey.model.objects import Volume
 from covey.model.states import VolumeFault
-from manager.control import node_recovery
+from manager.control import node_recovery, recovery_choice
 from manager.volumes import spares
 from tests.sim.__main__ import run_seeds
 from tests.sim.copies.storage import Disk
@@ -46,6 +46,8 @@ def test_each_kind_of_event_happens_in_some_run() -> None:
         "removed node",
         "removed volume",
         "deleted entry",
+        "wrong clock",
+        "recovered cluster",
     }
     for seed in range(1, 201):
         world = CopiesWorld(seed)
@@ -56,12 +58,13 @@ def test_each_kind_of_event_happens_in_some_run() -> None:
 
 
 def pin_nothing(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(spares, "pin_survivors", lambda *_, **__: None)
+    patch.setattr(spares, "update_pins", lambda *_, **__: None)
 
 
 def prefer_any_standby(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(node_recovery, "volumes_from_backups", lambda *_: set())
-    patch.setattr(node_recovery, "switch_warnings", lambda *_: [])
+    patch.setattr(recovery_choice, "beats", lambda *_: False)
+    patch.setattr(KnownCopies, "_series", {})
 
 
 def forget_the_trash_and_backups(patch: pytest.MonkeyPatch) -> None:
@@ -94,9 +97,16 @@ def keep_the_stamp_of_a_restored_volume_low(patch: pytest.MonkeyPatch) -> None:
 
 
 def pin_for_ever(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(spares, "is_out_of_reach", lambda *_: True)
-    patch.setattr(spares, "is_back", lambda *_: False)
-    patch.setattr("covey.derived.known_copies.KnownCopy.stands_for", lambda *_: False)
+    pin_of = KnownCopies.pin_of
+    patch.setattr(KnownCopies, "pin_of", lambda known, copy, present: present or pin_of(known, copy, present))
+
+
+def order_by_clocks(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(KnownCopy, "position", property(lambda copy: (copy.latest_ns,)))
+
+
+def name_no_diverged_copy(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr("covey.problems.copies._is_settled", lambda *_: False)
 
 
 PLANTED: dict[Plant, str] = {
@@ -107,6 +117,8 @@ PLANTED: dict[Plant, str] = {
     compare_no_stamps: r"\(d\) an old disk overwrites",
     keep_the_stamp_of_a_restored_volume_low: r"\(d\) a false alarm",
     pin_for_ever: r"\(d\) .* stays pinned",
+    order_by_clocks: r"\(b\) the advice ends on",
+    name_no_diverged_copy: r"\(e\) .* nobody is told",
 }
 QUICK = (say_nothing_of_copies, compare_no_stamps)  # most seeds find them, so a stale one costs little
 

@@ -22,6 +22,7 @@ import msgspec
 from covey import limits
 from covey.io import files
 from covey.io.trees import remove_tree
+from covey.model.objects import VolumeMark
 from covey.model.volumes import is_volume_name
 from covey.trash.entries import TrashKind, TrashNote
 from covey.trash.folders import FILES, TrashFolders, names_in
@@ -53,15 +54,17 @@ class CommittedSnapshot(msgspec.Struct, frozen=True):
     source_node_id: str = ""
     images: tuple[str, ...] = ()
     is_promoted: bool = False
+    mark: VolumeMark | None = None
 
     def only_follows(self, earlier: "CommittedSnapshot") -> bool:
         """Tell whether it is the same standby at a later time."""
-        is_same = msgspec.structs.replace(earlier, equal_at_ns=self.equal_at_ns) == self
+        is_same = msgspec.structs.replace(earlier, equal_at_ns=self.equal_at_ns, mark=self.mark) == self
         return is_same and self.equal_at_ns > earlier.equal_at_ns
 
     def trash_note(self, name: str, cause: str, kind: TrashKind = TrashKind.VOLUME) -> TrashNote:
         """Describe its files for the trash."""
-        return TrashNote(kind, name, cause, name, self.note.labels, files_ns=self.equal_at_ns)
+        labels = self.note.labels
+        return TrashNote(kind, name, cause, name, labels, files_ns=self.equal_at_ns, standby_mark=self.mark)
 
 
 class SnapshotFolders:

@@ -235,10 +235,12 @@ class Attempts:
     ) -> tuple[Backup, SeriesContents]:
         """Write a snapshot, mark it as whole, and record it. Returns the backup, and the series' contents with it."""
         catalog, series, at_ns = self._catalog(attempt.series), before.series, time.time_ns()
-        note = partial(record_success, attempt=attempt, address=catalog.destination.shown)
+        note = partial(record_success, address=catalog.destination.shown)
         # If the newest backup has the same data, nothing is written, and that backup counts as made now.
         if own is not None and not attempt.by_hand and before.newest_has(own.tag):
-            await self._update(attempt.series, partial(note, made=replace(series.backups[-1], at_ns=at_ns)))
+            await self._update(
+                attempt.series, partial(note, attempt=attempt, made=replace(series.backups[-1], at_ns=at_ns))
+            )
             return series.backups[-1], before
         limit_ns = attempt_limit_ns(attempt.policy)
         try:
@@ -248,7 +250,9 @@ class Attempts:
             raise Unavailable(
                 f"it exceeded its time limit of {duration_text(limit_ns)}; check the storage, or raise time-limit="
             ) from None
-        await self._store.update(partial(record_saved_marks, item=attempt.item, marks=_marks_in(saved)))
+        attempt = await self._store.update(
+            partial(record_saved_marks, attempt=attempt, marks=_marks_in(saved))
+        )
         # Check before the snapshot is marked as whole: restic deduplicates, so it may refer to damaged data.
         if attempt.by_hand and not self._cluster().is_paused:
             await self._check(attempt.series, attempt.policy, series)
@@ -271,7 +275,7 @@ class Attempts:
         if (larger := shrunk_from(made, series.backups)) is not None:
             sizes = f"from {data_size(larger.size_bytes)} to {data_size(made.size_bytes)}"
             shrinking = BackupFinding(time.time_ns(), sizes, larger.id)
-        await self._update(attempt.series, partial(note, made=made, shrinking=shrinking))
+        await self._update(attempt.series, partial(note, attempt=attempt, made=made, shrinking=shrinking))
         return made, contents
 
     def _described(self, attempt: BackupAttempt, saved: pb.SavedBackup, at_ns: int) -> Backup:

@@ -53,7 +53,7 @@ from manager.backups.restore_warnings import (
 )
 from manager.control.files.changes import check_unused, update_file
 from manager.control.lost_nodes import LostNode, find_lost_node, find_lost_service
-from manager.control.node_recovery import lost_switches, plan_recovery, wanted_series
+from manager.control.node_recovery import lost_switches, plan_recovery, unknown_series, wanted_series
 from manager.control.paging import split_pages
 from manager.control.volumes.switch_plan import awaits_retirement
 from manager.control.volumes.switch_records import with_ids
@@ -321,22 +321,26 @@ class SeriesServer:
         equal_at = await self._read_standbys(moves)
         switches = lost_switches(self._store, find(), equal_at)
         try:
-            found, unreadable = await self._lost_series(wanted_series(self._store, find(), switches)), ""
+            found, unreadable = (
+                await self._lost_series(find(), wanted_series(self._store, find(), switches)),
+                "",
+            )
         except CoveyError as error:
             if not switches:
                 raise
             found, unreadable = [], str(error)  # the destination may have been on the lost host
         lost = find()  # it may have returned meanwhile
         switches = lost_switches(self._store, lost, equal_at)
-        plan = plan_recovery(self._store, lost, found, request.replace, switches, unreadable)
+        plan = plan_recovery(self._store, lost, found, request.replace, switches, unreadable, time.time_ns())
         plan = with_ids(self._store, plan, lost.ids, self._rng)
         yield pb.PlanRecoveryResponse(plan=to_message(plan, pb.RecoveryPlan))
 
-    async def _lost_series(self, names: Sequence[str]) -> list[SeriesEntry]:
+    async def _lost_series(self, lost: LostNode, names: Sequence[str]) -> list[SeriesEntry]:
         if not (names and get_cluster(self._store).backups.secret_id):
             return []
         catalog = self._access.catalog()
-        present = [each.name for each in await catalog.series() if each.name in names]
+        entries = await catalog.series()
+        present = [*(e.name for e in entries if e.name in names), *unknown_series(self._store, lost, entries)]
         return with_losses(
             live_series(self._store), await catalog.listed(present, beside=True) if present else [], names
         )

@@ -4,11 +4,12 @@ The bindings at `--from` change, else those that have left these files, else tho
 binding of another node never does. The other volumes of their tasks follow.
 
 If the bound volume is lost or in doubt, a directory with its id and no lower generation or stamp becomes its home. Any
-other files are another volume. What no binding names any more goes to the trash, pinned. The planners then stop the
-tasks that have the wrong volume.
+other files are another volume. What no binding names any more goes to the trash: as discarded if it was sound
+and could be reached, and otherwise pinned. The planners then stop the tasks
+that have the wrong volume.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -19,15 +20,15 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.assignments import ReportedVolume
 from covey.model.binding_owners import CLUSTER, is_of_node
 from covey.model.names import listed, node_name
-from covey.model.objects import Binding, Node, SpareCopy, Task, Volume, VolumeMark
+from covey.model.objects import Binding, Fork, Node, Retirement, SpareCopy, Task, Volume, VolumeMark
 from covey.model.standbys import standby_node
 from covey.model.states import NodeState, OperationKind, VolumeFault
 from covey.model.volume_marks import fault_of
-from covey.model.volume_states import IN_DOUBT, NEW, OLD
+from covey.model.volume_states import IN_DOUBT, NEW, OLD, READY
 from covey.model.volumes import is_folder
 from manager.store.draft import Draft
 from manager.store.lookup import find_node, name_of_node
-from manager.store.view import BY_BOUND, BY_NODE, BY_REPLACED, BY_VOLUME
+from manager.store.view import BY_BOUND, BY_NODE, BY_REPLACED, BY_VOLUME, View
 from manager.volumes import doubts, records, spares
 from manager.volumes.homes import Indexed
 from manager.volumes.rewinds import note_rewound
@@ -102,6 +103,11 @@ def use_files(
     return Choice(list(dict.fromkeys(each.group.service.id for each in going if each.live)), choice.left)
 
 
+def _is_at_hand(view: View, volume: Volume) -> bool:
+    """Tell whether a person who replaces a volume could also have gone on with it, and so discards its files."""
+    return volume.state is READY and not is_out_of_reach(view, volume)
+
+
 class _Chooser:
     """One choice of a person, for one name after the other."""
 
@@ -150,12 +156,15 @@ class _Chooser:
             found = min(same, key=lambda each: each.state is OLD)
             if mark.id == found.id and mark.generation > found.generation:
                 note_rewound(draft, found)  # the report of that restore will show nothing new
-                found = spares.note_new_files(draft, found, self._now_ns)
+                was, how = found, Fork(parent=directory.source, discards=_is_at_hand(draft, found))
+                found = spares.note_new_files(draft, found)
                 found = replace(found, generation=mark.generation, stamp=mark.stamp, is_written=True)
+                found = records.forked(found, was, how)
             return found
         id = records.unused_id(draft, node.id, name, self._now_ns)
         found = Volume(id, name=name, home=node.id, home_name=node_name(node), state=OLD, is_written=True)
         found = replace(found, generation=mark.generation, stamp=mark.stamp, origin=mark.id)
+        found = replace(found, files=mark if mark.id and mark.stamp else directory.source)
         stack = next((each.stack for each in draft.find(Volume, BY_VOLUME, name) if each.stack), "")
         return records.find(draft, replace(found, created_ns=directory.created_ns, stack=stack))
 
@@ -164,7 +173,12 @@ class _Chooser:
         found = (
             each for each in self._draft.find(SpareCopy, BY_VOLUME, name) if each.node_id == self._node.id
         )
-        entries = (e for e in found if not e.is_standby and (e.is_permanent or not e.is_removed))
+        left = {each.id for each in self._draft.find(Volume, BY_VOLUME, name) if each.state is OLD}
+        entries = (
+            e
+            for e in found
+            if not e.is_standby and (e.is_permanent or not e.is_removed or e.volume_id in left)
+        )
         if (entry := max(entries, key=lambda each: each.removed_ns, default=None)) is None:
             return None
         self._await_trash(name, entry.entry_id)
@@ -258,6 +272,12 @@ class _Chooser:
         draft, place = self._draft, records.at_place(self._draft, self._node.id, chosen.name)
         sources = [self._volume(id) for id in dict.fromkeys(each.volume_id for each in bindings)]
         lost = {each.id for each in (*sources, place) if each and is_out_of_reach(draft, each)}
+        taken = {each.id for each in bindings}
+        replaced = {
+            each.id
+            for each in sources
+            if _is_at_hand(draft, each) and taken.issuperset(e.id for e in self._bindings(each))
+        }
         if place is not None and place.id != chosen.id:
             own = self._bindings(place)
             bindings = [*bindings, *own]
@@ -267,6 +287,7 @@ class _Chooser:
         elif same := next((each for each in sources if self._is_same(each, chosen)), None):
             chosen = self._rehome(same, chosen)
         if chosen.state is not NEW:
+            chosen = self._succeeding(chosen, [*sources, *filter(None, [place])], replaced)
             chosen = records.use(draft, replace(chosen, meta=self._volume(chosen.id).meta), self._node)
         coming = [each for each in bindings if each.volume_id != chosen.id]
         for each in coming:
@@ -289,7 +310,19 @@ class _Chooser:
         left = {each.id for each in sources}
         for other in draft.find(Volume, BY_VOLUME, chosen.name):
             if (other.id in left or self._is_rival(other, chosen)) and not self._bindings(other):
-                self._give_up(other)
+                self._give_up(other, is_discarded=other.id in replaced)
+
+    def _succeeding(self, chosen: Volume, formers: Sequence[Volume], replaced: Collection[str]) -> Volume:
+        """Return the chosen volume with the history of those whose bindings it gets."""
+        files = chosen.files
+        if files is not None and not chosen.is_marked:  # its directory keeps that generation under the new id
+            chosen = replace(chosen, generation=max(chosen.generation, files.generation))
+        for former in {
+            each.id: each for each in formers if each.id != chosen.id and each.is_written
+        }.values():
+            how = Fork(parent=files, parent_ns=chosen.left_ns, discards=former.id in replaced)
+            chosen = records.forked(chosen, former, how)
+        return chosen
 
     def _is_rival(self, other: Volume, chosen: Volume) -> bool:
         """Tell whether a choice turns down a volume in doubt. One with the id of another replica's is for that one."""
@@ -307,9 +340,9 @@ class _Chooser:
         """Return a volume with the directory of `chosen`, which has its id, or the one that it has got since."""
         draft = self._draft
         self._changed.add(bound.id)
-        if chosen.generation > bound.generation:
+        if is_restored := chosen.generation > bound.generation:
             note_rewound(draft, bound)
-            bound = spares.note_new_files(draft, bound, self._now_ns)
+            bound = spares.note_new_files(draft, bound)
         if standby_node(bound) == self._node.id:
             spares.set_aside(draft, bound)
             bound = place_standby(draft, bound, "")
@@ -320,9 +353,10 @@ class _Chooser:
             )
             self.left.append(left)
         moved = replace(bound, generation=chosen.generation, stamp=chosen.stamp, is_written=True)
-        return replace(moved, is_marked=False, origin=chosen.id, created_ns=chosen.created_ns)
+        moved = records.forked(moved, bound, Fork(parent=chosen.files)) if is_restored else moved
+        return replace(moved, files=None, is_marked=False, origin=chosen.id, created_ns=chosen.created_ns)
 
-    def _give_up(self, volume: Volume, *, stays: bool = False) -> None:
+    def _give_up(self, volume: Volume, *, stays: bool = False, is_discarded: bool = False) -> None:
         """Make an unbound volume old. With `stays`, its directory is the chosen one's now."""
         draft, is_lost = self._draft, is_out_of_reach(self._draft, volume)
         if volume.operation is not None:
@@ -330,12 +364,13 @@ class _Chooser:
                 check_not_busy(draft, volume)
             volume = records.cancel(draft, volume)
         if is_lost:
-            spares.keep_survivors(draft, volume)
+            spares.end_standby(draft, volume)
         else:
             check_stoppable(draft, volume)
             spares.set_aside(draft, volume)
         # Files that a person turns down may have begun empty or old, so the present moment says nothing of them.
         left_ns = 0 if volume.fault else down_at_ns(draft.get(Node, volume.home))
-        old = records.supersede(draft, volume, None if stays else records.PINNED, left_ns=left_ns)
+        retirement = None if stays else Retirement() if is_discarded else records.PINNED
+        old = records.supersede(draft, volume, retirement, left_ns=left_ns)
         if old.retirement is not None:
             self.left.append(old)

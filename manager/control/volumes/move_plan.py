@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from covey import limits
 from covey.derived.bindings import bound_mounts, counts_as_written
-from covey.derived.known_copies import KnownCopies
+from covey.derived.known_copies import KnownCopies, directory_mark
 from covey.derived.waits import data_wait_ns
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound
 from covey.model.binding_owners import is_of_node, owning_slot, services_of
@@ -17,6 +17,7 @@ from covey.model.quantity import plural
 from covey.model.specs import FOREVER_NS
 from covey.model.standbys import is_complete, is_restarting, standby_node
 from covey.model.states import NodeState, OperationKind, TaskState, VolumeFault, VolumeState
+from covey.model.volume_history import VolumeHistory, is_on
 from covey.model.volume_marks import mark_of
 from covey.model.volume_moves import PlannedMove
 from covey.model.volume_states import has_directory
@@ -370,8 +371,16 @@ def name_conflict(view: View, sources: Sequence[Volume], node_id: str) -> str:
                     f"remove it if you do not need its files: covey volume rm --force --node {node} {name}"
                 )
                 old = ", an old copy" if there.state is VolumeState.OLD else ""
+                if is_written and not _is_contained(there, source):
+                    old += ", which may have writes that the volume in use lacks"
                 return f"node {node} has a volume {name} already{old}; {remove}"
     return ""
+
+
+def _is_contained(other: Volume, volume: Volume) -> bool:
+    """Tell whether a volume certainly has all writes of another directory."""
+    mark, history = directory_mark(other), VolumeHistory(volume)
+    return mark is not None and is_on(history.line, history.point(mark.id, mark, other.left_ns))
 
 
 def _target_obstacle(view: View, room: Room, bundle: VolumeBundle, target: Node) -> str:

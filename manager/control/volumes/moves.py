@@ -22,9 +22,10 @@ from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.assignments import ReportedVolume
 from covey.model.chosen_backups import series_with
 from covey.model.names import listed, node_name
-from covey.model.objects import BackupSeries, Node, Retirement, Volume, VolumeMark, VolumeOperation
+from covey.model.objects import BackupSeries, Fork, Node, Retirement, Volume, VolumeMark, VolumeOperation
 from covey.model.standbys import standby_node
 from covey.model.states import NodeState, OperationKind
+from covey.model.volume_history import VolumeHistory
 from covey.model.volume_marks import mark_of
 from covey.model.volume_moves import PlannedMove, moved_mark
 from manager.orchestrator.slots import is_live
@@ -34,7 +35,6 @@ from manager.store.view import View
 from manager.volumes import records
 from manager.volumes.moves import call_off, renew
 from manager.volumes.rewinds import note_rewound
-from manager.volumes.spares import pin_survivors
 from manager.volumes.standby_records import AT_ONCE, place_standby, set_leaving
 
 from .move_plan import check_files, directories_at, name_conflict, plan_moves
@@ -156,11 +156,14 @@ def _finish(draft: Draft, move: PlannedMove, source: Volume, made: ReportedVolum
     if move.equal_at_ns:
         retirement = Retirement(move.equal_at_ns, is_permanent=True)
         note_rewound(draft, source)
-        pin_survivors(draft, source, is_final=True)
     for unwritten in directories_at(draft, target.id, source.name):
         records.remove(draft, unwritten)
     moved = replace(source, generation=mark.generation, stamp=mark.stamp, copied_from="")
     moved = replace(moved, is_marked=False, origin=mark.id, created_ns=made.created_ns)
+    if move.equal_at_ns:
+        parent = source.standby and source.standby.mark
+        parent = parent or VolumeHistory(source).unmarked(source.id)
+        moved = records.forked(moved, source, Fork(parent=parent, parent_ns=move.equal_at_ns))
     moved = records.finish(draft, moved, target)
     if (old_home := draft.get(Node, source.home)) is not None:
         records.leave(draft, source, source.home, retirement, now_ns, left_ns=down_at_ns(old_home) or now_ns)

@@ -1,6 +1,7 @@
-"""The operator after a loss: reads what Covey prints, and brings back the copy that is said to be the newest.
+"""The operator after a loss: reads what Covey prints, and brings back the best copy that is offered and can be reached.
 
-The operator knows which volumes are in trouble, but of their copies only what the texts say.
+The operator knows which volumes are in trouble, but of their copies only what the texts say. Clocks may be wrong, so
+the order is Covey's. Each volume is brought back once: there is no second try after a worse copy.
 """
 
 from collections import Counter
@@ -11,19 +12,27 @@ from msgspec.structs import replace
 
 from covey import errors
 from covey.derived.recovery_plan import RecoveryPlan
-from covey.model.objects import Advice
+from covey.model.node_names import NodeNames
+from covey.model.objects import Advice, BackupSeries
 from covey.model.states import AdviceKind
-from covey.wording.advice import advice_steps
+from covey.wording.advice import advice_command, advice_steps
 from covey.wording.node_recovery import plan_text, switch_warnings
 from tests.sim.copies import commands
-from tests.sim.copies.texts import Hint, check_no_false_loss, check_text, hints_about, mentions
+from tests.sim.copies.texts import (
+    UNLISTED,
+    Hint,
+    check_no_false_loss,
+    check_text,
+    hints_about,
+    mentions,
+    ranks_of,
+)
 from tests.sim.standbys.commands import reunite
 
 if TYPE_CHECKING:
     from tests.sim.copies.world import CopiesWorld
 
 _ROUNDS_MAX = 14
-_CLEARLY_NEWER_NS = 10**9  # texts have whole seconds
 
 
 class _Way(NamedTuple):
@@ -34,12 +43,13 @@ class _Way(NamedTuple):
     plan: RecoveryPlan | None = None
 
     @property
-    def rank(self) -> tuple[int, bool]:
-        return self.hint.at_ns, self.hint.advice.kind is not AdviceKind.START_EMPTY
+    def rank(self) -> tuple[int, bool, bool]:
+        advice = self.hint.advice
+        return self.hint.rank, advice.kind is not AdviceKind.START_EMPTY, bool(self.plan) and not advice.force
 
 
 async def follow_advice(world: "CopiesWorld") -> None:
-    """Act until all services run, and no text offers a newer copy. Then check where that has led."""
+    """Act until all services run, and each volume is brought back. Then check where that has led."""
     await world.calm()
     troubled = [name for name in world.volumes_used if world.has_old_files(name) or world.waits_for(name)]
     if not troubled:
@@ -66,7 +76,7 @@ async def follow_advice(world: "CopiesWorld") -> None:
 class _Recovery:
     def __init__(self, world: "CopiesWorld", troubled: list[str]) -> None:
         self._world, self._troubled = world, troubled
-        self._taken_ns: dict[str, int] = {}  # by volume: the moment of the copy that was brought back
+        self._taken = set[str]()  # the volumes that were brought back
         self._tried = Counter[Advice]()
         # A service runs on files of these that the operator has chosen, while another one waits.
         self._kept = {
@@ -94,14 +104,18 @@ class _Recovery:
             for text in (each for each in about if each not in self._read):
                 self._read.add(text)
                 world.trace(f"  reads: {text}")
-            if world.waits_for(name) and name not in self._taken_ns:
+            if world.waits_for(name) and name not in self._taken:
                 copies = [e for e in world.rows.copies(name, reachable=True) if world.rows.newest_ms(e.rows)]
                 for text in (each for each in about if each not in world.printed):
                     check_text(
                         text, [e for some in hints.values() for e in some], copies, world.services_of(name)
                     )
             ways += filter(self._is_worth, self._ways(name, hints[name], about, plans))
-        if ways:
+        best = {
+            name: max((e.hint.rank for e in ways if e.volume == name), default=0) for name in self._troubled
+        }
+        worse = [each.plan for each in ways if each.hint.advice.force and each.hint.rank < best[each.volume]]
+        if ways := [each for each in ways if each.plan is None or each.plan not in worse]:
             await self._take(max(ways, key=lambda each: each.rank))
         return bool(ways)
 
@@ -117,9 +131,10 @@ class _Recovery:
         self, name: str, hints: list[Hint], texts: list[str], plans: dict[Advice, RecoveryPlan]
     ) -> Iterator[_Way]:
         for advice, plan in plans.items():
-            if at_ns := self._moments(plan).get(name):
-                yield _Way(name, Hint(advice, f"recover {advice.service} {advice.node_id}", at_ns), plan)
-        for hint in hints:
+            if id := self._copies(plan).get(name):
+                rank = ranks_of(self._world.tables, name).get(id, UNLISTED)
+                yield _Way(name, Hint(advice, f"recover {advice.service} {advice.node_id}", rank), plan)
+        for hint in (*hints, *self._unlisted(name)):
             advice = hint.advice
             is_own = advice.kind is not AdviceKind.START_EMPTY or advice.service in self._world.services_of(
                 name
@@ -128,18 +143,24 @@ class _Recovery:
             if is_own and is_open and any(map(hint.is_in, texts)):
                 yield _Way(name, hint)
 
-    def _moments(self, plan: RecoveryPlan) -> dict[str, int]:
-        """Return the moments of what a plan brings back, by volume."""
+    def _unlisted(self, name: str) -> Iterator[Hint]:
+        """Yield the restores of series that a recovered cluster lacks. The operator knows which volumes were kept."""
+        world, destination = self._world, self._world.destination
+        for series in (each for each in destination.names() if world.tables.get(BackupSeries, each) is None):
+            if destination.whole(series)[-1].rows & world.rows.expected[name]:
+                advice = Advice(AdviceKind.RESTORE_BACKUP, source=series)
+                yield Hint(advice, advice_command(advice, NodeNames(())), UNLISTED + 1)
+
+    def _copies(self, plan: RecoveryPlan) -> dict[str, str]:
+        """Return the ids of the copies that a plan brings back, by volume."""
         switches, steps = (
             (e for e in plan.switches if not e.skipped),
             (e for e in plan.steps if not e.skipped),
         )
         volume_of = self._world.destination.volume_of
-        return {name: each.move.equal_at_ns for each in switches for name in each.move.volumes} | {
-            volume_of(backup.partition(":")[0]): each.backup_at_ns
-            for each in steps
-            for backup in each.backups
-        }
+        series = (backup.partition(":")[0] for each in steps for backup in each.backups)
+        moved = (pair for each in switches for pair in zip(each.move.volumes, each.move.marks, strict=True))
+        return {name: f"{mark.id}:standby" for name, mark in moved} | {volume_of(e): e for e in series}
 
     def _is_worth(self, way: _Way) -> bool:
         advice = way.hint.advice
@@ -149,10 +170,9 @@ class _Recovery:
             return self._world.waits_for(way.volume)
         if self._completes_restore(way):
             return True
-        if way.volume in self._kept and way.hint.at_ns and (not way.plan or advice.force):
+        if way.volume in self._kept and way.hint.rank and (not way.plan or advice.force):
             return False
-        taken_ns = self._taken_ns.get(way.volume)
-        return taken_ns is None or way.hint.at_ns > taken_ns + _CLEARLY_NEWER_NS
+        return way.volume not in self._taken
 
     def _completes_restore(self, way: _Way) -> bool:
         """Tell whether a hint sends the services to the copy that the operator has last restored."""
@@ -164,7 +184,7 @@ class _Recovery:
         world, name, advice = self._world, way.volume, way.hint.advice
         world.trace(f"$ {way.hint.command}")
         self._tried[advice] += 1
-        keeps_moment = advice.kind is AdviceKind.MOVE or self._completes_restore(way)
+        is_same_copy = advice.kind is AdviceKind.MOVE or self._completes_restore(way)
         entries = (e for disk in world.nodes.values() for e in disk.trash if e.id in advice.source.split())
         names = {name, *(each.name for each in entries)}
         try:
@@ -175,10 +195,8 @@ class _Recovery:
         except (errors.Refused, errors.Unavailable) as error:
             world.print(str(error))
         else:
-            if not keeps_moment:
-                self._taken_ns |= (
-                    self._moments(way.plan) if way.plan else dict.fromkeys(names, way.hint.at_ns)
-                )
+            if not is_same_copy:
+                self._taken.update(self._copies(way.plan) if way.plan else names)
             self.taken_along.update(way.hint.also_takes)
 
     async def _run(self, name: str, advice: Advice) -> None:

@@ -88,8 +88,10 @@ async def plan_recovery(
                 await read_standbys(leader, job)
             statuses = (e for e in leader.statuses() if e.source_node_id == move.from_node_id)
             equal_at |= {e.volume: e.equal_at_ns for e in statuses if e.volume in each.names}
+    await leader.chores.plan()
     switches = node_recovery.lost_switches(view, lost, equal_at)
     names = node_recovery.wanted_series(view, lost, switches)
+    names += node_recovery.unknown_series(view, lost, world.destination.entries.values()) if names else ()
     listed = [world.destination.listed(each) for each in world.destination.names() if each in names]
     return node_recovery.plan_recovery(
         view, lost, with_losses(live_series(view), listed, names), replaced, switches
@@ -205,7 +207,7 @@ async def restore_trash(world: "CopiesWorld", id: str) -> None:
     ((node, entry),) = found
     disk, name = _writable_disk(world, node, entry.name, entry.rows), entry.name
     if name in disk.volumes or disk.told.in_use(name) or entry.cause.endswith("restore"):
-        disk.replace_files(name, entry.rows, cause="trash-restore")
+        disk.replace_files(name, entry.rows, cause="trash-restore", entry=entry)
         await sleep(world.clock, 300)  # an agent reports the entry until the restore has ended
         if entry in disk.trash:
             disk.trash.remove(entry)

@@ -11,12 +11,13 @@ from covey.model.specs import ServiceSpec
 from covey.model.standbys import is_complete, standby_node
 from manager.control.nodes import remove_node
 from manager.control.services.changes import create_service, remove_service
-from manager.store.lookup import find_service
+from manager.store.lookup import find_service, get_cluster
 from manager.store.view import BY_NAME
 from manager.volumes.records import at_place
 from tests.sim.agent import Agent
 from tests.sim.copies import commands, services
 from tests.sim.copies.advice import follow_advice
+from tests.sim.copies.writes import HOUR_MS
 from tests.sim.standbys import commands as standby_commands
 from tests.sim.standbys.coroutines import sleep
 
@@ -163,6 +164,40 @@ async def change_leader(world: "CopiesWorld") -> bool:
     return True
 
 
+async def set_clock(world: "CopiesWorld") -> bool:
+    """Put the leader's clock hours ahead or behind, mostly only for a while. All moments of copies are from it."""
+    world.set_skew(world.choices.choice((-2, 1, 1, 5)) * HOUR_MS)
+    if lasts_ms := world.choices.choice((0, 5_000, 12_000, 25_000)):
+        world.clock.after(lasts_ms, lambda: world.set_skew(0))
+    world.seen["wrong clock"] += 1
+    return True
+
+
+async def lose_the_cluster(world: "CopiesWorld") -> bool:
+    """Destroy all hosts, recover the cluster from an older state on new ones, and follow the advice."""
+    await world.calm()
+    if world.saved_file is None or world.rows.lacking or world.rows.on_old_disks:
+        return False
+    world.trace("! all hosts are destroyed, and the cluster is recovered")
+    count, world.file = len(world.agents), dict(world.saved_file)
+    for agent in list(world.agents):
+        world.lose(agent)
+    world.rows.lost_ms = world.clock.now_ms
+    world.set_skew(0)
+    world.restore()
+    await world.until(lambda: not world.restoring and world.has_leader())
+    await sleep(world.clock, 1_000)
+    for _ in range(count):
+        await world.add_host()
+    await recover(world)
+    for id in get_cluster(world.tables).unheard_nodes:
+        await commands.change(world, lambda draft, id=id: remove_node(draft, id, force=True))
+    await world.leading.update(lambda draft: draft.put(replace(get_cluster(draft), is_paused=False)))
+    world.saved_file = None
+    world.seen["recovered cluster"] += 1
+    return True
+
+
 # --- the operator ---
 
 
@@ -303,6 +338,8 @@ IN_CALM_TIMES: dict[Event, float] = {
     cut_power: 1.5,
     fill_disk: 2,
     change_leader: 1,
+    set_clock: 4,
+    lose_the_cluster: 2.5,
     deploy: 3,
     remove_services: 1,
     rename_service: 2,
@@ -321,6 +358,7 @@ AFTER_A_LOSS: dict[Event, float] = {
     bring_back: 4,
     fill_disk: 1,
     change_leader: 1,
+    set_clock: 1,
     remove_services: 2,
     rename_service: 1,
     edit_service: 1,

@@ -64,14 +64,15 @@ class Disk(FakeStandbys):
 
 
 class Backups(Destination):
-    """Saves the volumes of the disks. A dump has the writes of its database's volume. All clocks are right."""
-
-    ahead_chances = (0.0,)
+    """Saves the volumes of the disks. A dump has the writes of its database's volume."""
 
     def __init__(self, world: Any) -> None:
         super().__init__(world)
         self.volumes: dict[object, str] = {}  # by source
         self.restoring = list[str]()  # these series begin no attempt
+
+    def skew_ms(self) -> float:
+        return self.world.skew_ms
 
     def _held(self) -> list[str]:
         return [*super()._held(), *self.restoring]

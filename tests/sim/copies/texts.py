@@ -13,23 +13,27 @@ from covey.derived.copy_advice import survivors
 from covey.derived.known_copies import KnownCopies
 from covey.derived.waits import why_waiting
 from covey.model.objects import Advice, Service, Task, Volume
-from covey.model.states import AdviceKind
+from covey.model.states import AdviceKind, VolumeState
 from covey.wording.advice import advice_command
 from manager.store.view import BY_VOLUME, View
 from tests.sim.checkers import InvariantViolation
 from tests.sim.copies.storage import Copy
 
 _NO_BACKUP = re.compile(
-    r"(?:(\w+) \()?\bno (?:known |scheduled )?backup"
+    r"(?:(\w+) \()?\bno (?:known |scheduled )?backup(?! has succeeded)"
 )  # a node lists it after each service
+UNLISTED = 1_000  # the rank of a backup that only the destination knows
 
 
 class Hint(NamedTuple):
-    """An advice about a volume, with what the list of copies says of the files that it brings back."""
+    """An advice about a volume, with what the list of copies says of the files that it brings back.
+
+    `rank` is higher for a copy that is listed earlier, and 0 if the advice brings back none.
+    """
 
     advice: Advice
     command: str
-    at_ns: int = 0
+    rank: int = 0
     is_for_later: bool = False
     also_takes: tuple[str, ...] = ()
 
@@ -37,6 +41,11 @@ class Hint(NamedTuple):
         return bool(
             re.search(rf"{re.escape(self.command)}(?![\w-]|[.:]\w| --| &&(?! covey service start))", text)
         )
+
+
+def ranks_of(view: View, name: str) -> dict[str, int]:
+    """Return the `Hint.rank` of each copy of a name, by its id."""
+    return {each.id: UNLISTED - 1 - place for place, each in enumerate(KnownCopies(view).of_volume(name))}
 
 
 def hints_about(view: View, name: str) -> list[Hint]:
@@ -47,13 +56,14 @@ def hints_about(view: View, name: str) -> list[Hint]:
         return Hint(advice, advice_command(replace(advice, stop=()), known.node_names))
 
     copies = [*known.of_volume(name), *(copy for each in volumes for copy in survivors(known, each))]
+    ranks = ranks_of(view, name)
     found = {
         e.advice: hint(e.advice)._replace(
-            at_ns=e.at_ns if e.is_doubtful else e.latest_ns,
+            rank=ranks[e.id],
             is_for_later=bool(e.obstacle),
             also_takes=e.also_takes,
         )
-        for e in reversed(copies)
+        for e in sorted(copies, key=lambda each: (not each.obstacle, ranks[each.id]))
         if e.advice
     }
     others = (each for each in _other_advice(view, name) if each not in found)
@@ -61,13 +71,17 @@ def hints_about(view: View, name: str) -> list[Hint]:
 
 
 def _other_advice(view: View, name: str) -> Iterator[Advice]:
-    """Yield what brings back no copy: an empty start, or a move that joins the volumes of a task."""
+    """Yield what brings back no copy: an empty start, a move that joins a task's volumes, or a recovery that insists."""
     waits = filter(None, (why_waiting(view, each) for each in view.all(Task) if each.desired_state.wants_up))
     for advice in (each for wait in waits for each in wait.advice):
         if advice.kind is AdviceKind.MOVE and advice.volume == name:
             yield advice
     for service in view.all(Service):
         yield from (Advice(AdviceKind.START_EMPTY, service.name, slot) for slot in ("", "1", "2"))
+        for volume in view.find(Volume, BY_VOLUME, name):
+            yield Advice(AdviceKind.RECOVER, service.name, node_id=volume.home, force=True)
+    for volume in (each for each in view.find(Volume, BY_VOLUME, name) if each.state is VolumeState.IN_DOUBT):
+        yield Advice(AdviceKind.RECOVER, node_id=volume.home)  # only the destination knows all its backups
 
 
 def names_a_copy(text: str, hints: Sequence[Hint]) -> bool:

@@ -18,7 +18,7 @@ from covey import errors, limits
 from covey.model.backup_schedules import NEVER
 from covey.model.data_waits import awaits_data
 from covey.model.objects import BackupSeries, BackupSettings, Binding, Cluster, Node, Service, Task
-from covey.model.specs import StoredFileSpec
+from covey.model.specs import ServiceSpec, StoredFileSpec
 from covey.model.states import NodeState
 from covey.problems.facts import ProblemFacts
 from covey.problems.listing import find_problems
@@ -80,6 +80,8 @@ class CopiesWorld(StandbysWorld):
         )
         self.images: dict[str, DiskImage] = {}  # by node
         self.printed = list[str]()
+        self.saved_file: dict[str, ServiceSpec] | None = None  # as it was when the cluster's state was saved
+        self.skew_ms = 0.0  # of the leader's clock
         self.out_of_touch_ms = defaultdict[str, float](float)  # by node: when it last had no session
         self.failed_with_leader = set[str]()  # the nodes whose failure the last leader had not noticed
         self.is_recovering = self._is_resting = self._is_done = False
@@ -132,10 +134,12 @@ class CopiesWorld(StandbysWorld):
             for agent in self.agents:
                 if agent.name not in self.images or self.choices.random() < 0.3:
                     self.images[agent.name] = self.nodes[agent.name].image()
+            self._save_state()
             await sleep(self.clock, self.choices.choice(_PAUSES_MS))
             await self._answer_starts()
             await self._draw_event()
         self.faults_stopped = True
+        self.set_skew(0)
         while await events.bring_back(self):
             pass
         for disk in self.nodes.values():
@@ -143,6 +147,13 @@ class CopiesWorld(StandbysWorld):
         await events.recover(self)
         await self._rest()
         self._is_done = True
+
+    def _save_state(self) -> None:
+        """Save the state of the cluster, but so seldom that it mostly lacks backups, switches or restores."""
+        if self.saved_file is None or self.choices.random() < 0.3:
+            self.backup = [each for rows in self.tables.objects().values() for each in rows.values()], {}
+            self.saved_file = dict(self.file)
+            self.trace("  the state is saved")
 
     async def _draw_event(self) -> None:
         has_loss = any(not self._is_reachable(name) for name in self.volumes_used)
@@ -203,6 +214,7 @@ class CopiesWorld(StandbysWorld):
             yield f"a service of volume {waiting[0]} does not run"
             return
         yield from self.rows.needless_pins()
+        yield from self.rows.unnamed_writes()
         for spec in self.file.values():
             for name in services.volumes_of(spec):
                 found, now_ms = self.rows.copies(name), self.clock.now_ms
@@ -216,6 +228,12 @@ class CopiesWorld(StandbysWorld):
                     yield f"(d) volume {name} gets no standby"
 
     # --- time ---
+
+    def set_skew(self, skew_ms: float) -> None:
+        self.trace(f"! the leader's clock is off by {skew_ms / 1000:.0f} s")
+        self.skew_ms = skew_ms
+        for manager in self.managers.values():
+            manager.clock_skew_ms = skew_ms
 
     def _write(self) -> None:
         for each in list(self.containers.running.values()):
@@ -268,7 +286,7 @@ class CopiesWorld(StandbysWorld):
         return all(
             self.has_session(agent) and node.status.state is NodeState.READY
             if self.is_up(agent.name)
-            else node.status.state is NodeState.DOWN and not node.status.keeps_tasks
+            else node.status.state is NodeState.DOWN or not node.description.hostname  # it has never joined
             for agent, node in nodes
             if node is not None
         )

@@ -5,6 +5,7 @@ b. Following Covey's advice ends on the newest copy that can be reached. `texts`
 c. No slot starts on older or no files, unreported, while a better copy exists.
 d. An old disk never replaces a newer standby or pushes out newer backups. No other volume is said to have gone back in
    time. A pin ends when the data is back. At rest, the passes commit nothing (`world`).
+e. Writes that a service lacks and a trash keeps are a problem. A copy that has nothing of its own is none.
 
 A write is *expected* from the moment when the slot makes it on all its earlier data, until the user goes on without it.
 """
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
 
 # A standby's moment is taken before the call that makes its snapshot.
 MARGIN_MS = limits.copy_moments_apart_ns / 1e6 + 500
+HOUR_MS = 3_600_000  # clocks are off by whole hours, and a run is shorter
 _NOTICE_MS = 8_000  # until a leader has marked a silent node as down, and has acted on that
 
 
@@ -197,17 +199,37 @@ class WriteChecker:
                     f"(d) a false alarm: {volume.name} on {volume.home} is said to have gone back"
                 )
 
+    def _kept(self) -> Iterable[tuple[str, TrashEntry]]:
+        entries = (
+            (each.name, entry) for each in self.world.agents for entry in self.world.nodes[each.name].trash
+        )
+        return [(node, each) for node, each in entries if each.is_pinned or each.is_permanent]
+
     def needless_pins(self) -> Iterable[str]:
-        """Name the pinned entries whose writes a service has, unless it went on from a copy of about their age."""
-        for agent in self.world.agents:
-            for each in (each for each in self.world.nodes[agent.name].trash if each.is_pinned):
-                at_ms = (each.files_ns or each.removed_ns) / 1e6 - EPOCH_MS
-                resumed = self._resumed_ms[each.name]
-                may_differ = any(when_ms > at_ms > from_ms - 2 * MARGIN_MS for when_ms, from_ms in resumed)
-                if not (may_differ or each.id in self.returned_pins) and each.rows <= self.world.served_rows(
-                    each.name
-                ):
-                    yield f"(d) entry {each.id} on {agent.name} stays pinned, although the data is back"
+        """Name the pins and alarms of entries whose writes a service has, unless it went on from about their age."""
+        problems = " ".join(self.world.problems()) if self._kept() else ""
+        for node, each in self._kept():
+            at_ms = ((each.files_ns or each.removed_ns) / 1e6 - EPOCH_MS) % HOUR_MS
+            resumed = self._resumed_ms[each.name]
+            may_differ = any(when_ms > at_ms > from_ms - 2 * MARGIN_MS for when_ms, from_ms in resumed)
+            if (
+                may_differ
+                or each.id in self.returned_pins
+                or not each.rows <= self.world.served_rows(each.name)
+            ):
+                continue
+            if each.is_pinned:
+                yield f"(d) entry {each.id} on {node} stays pinned, although the data is back"
+            elif f"trash rm {each.id}" in problems:
+                yield f"(e) a false alarm: entry {each.id} on {node} has nothing of its own"
+
+    def unnamed_writes(self) -> Iterable[str]:
+        """Name the entries with writes that their service lacks, if no problem says that it lacks any."""
+        for node, each in self._kept():
+            if lacking := (each.rows & self._counted) - self.released - self.world.served_rows(each.name):
+                about = (text for text in self.world.problems() if self.world.is_about(text, each.name))
+                if not any("writes that it lacks" in text or "without its data" in text for text in about):
+                    yield f"(e) entry {each.id} on {node} has {len(lacking)} writes of its own, and nobody is told"
 
     # --- what only the profile "standbys" checks ---
 

@@ -95,7 +95,7 @@ class Destination:
         """Give the product's attempts this world's clock and restic. An unexpected error in them ends the run."""
 
         def now_ns() -> int:
-            return int((EPOCH_MS + self.world.clock.now_ms + self._ahead_ms) * 1e6)
+            return int((EPOCH_MS + self.world.clock.now_ms + self.skew_ms() + self._ahead_ms) * 1e6)
 
         def end_run(what: str, error: Exception) -> None:
             raise error
@@ -109,6 +109,10 @@ class Destination:
             for name, value in _LIMITS.items():
                 patch.setattr(limits, name, value)
             yield
+
+    def skew_ms(self) -> float:
+        """Return how far the leader's clock is off, apart from what is drawn for a single backup."""
+        return 0.0
 
     # --- the storage ---
 

@@ -116,7 +116,7 @@ class MovingCluster(DataCluster):
             ReportedTrash(
                 id,
                 name=each.name,
-                removed_ns=at,
+                removed_ns=self.now_ns() - 1_000 + at,
                 is_permanent=True,
                 volume_id=each.mark.id,
             )

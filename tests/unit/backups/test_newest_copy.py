@@ -1,5 +1,7 @@
 """A recovery takes the newest standby or backup, whatever has become of the service that made it."""
 
+import re
+
 import pytest
 from msgspec.structs import replace
 
@@ -133,7 +135,7 @@ def _go_back(cluster: RenamingCluster, *, has_standby: bool) -> Backup:
     else:
         cluster.add("db", mount("data"))
     cluster.save()
-    (earlier,) = cluster.listed[0].backups
+    earlier = replace(cluster.listed[0].backups[0], id="0ea411e4")
     cluster.save()
     (series,) = cluster.listed
     cluster.listed = [replace(series, backups=(earlier, *series.backups))]
@@ -158,20 +160,11 @@ def test_a_recovery_takes_the_backup_that_the_user_has_gone_back_to(
     assert [(each.kind, each.is_removed) for each in rest] == [("standby", True)] * has_standby
 
 
-def test_a_standby_of_the_restored_files_counts_again(cluster: RenamingCluster) -> None:
-    _go_back(cluster, has_standby=True)
-    cluster.send()
-    cluster.lose()
-    assert ([each.warnings for each in cluster.recover().switches], cluster.recover().steps) == ([()], ())
-
-
-def test_a_standby_of_replaced_files_is_taken_with_a_warning_if_no_backup_can_be_read(
-    cluster: RenamingCluster,
-) -> None:
-    _go_back(cluster, has_standby=True)
+def test_a_standby_of_replaced_files_is_not_taken_if_no_backup_can_be_read(cluster: RenamingCluster) -> None:
+    earlier = _go_back(cluster, has_standby=True)
     cluster.lose()
     (switch,) = cluster.recover(unreadable="no answer").switches
-    assert "still has the files that a restore has replaced" in switch.warnings[-1]
+    assert re.search(f"has a better copy.*{earlier.id}.*covey node recover --replace db c", switch.skipped)
 
 
 def test_a_standby_of_replaced_files_is_listed_with_what_brings_those_back(cluster: RenamingCluster) -> None:
@@ -190,13 +183,6 @@ def test_a_task_that_waits_for_an_old_disk_is_not_advised_to_move_it(cluster: Re
         cluster.run(3)
     hint = cluster.waiting(id)[0].status.err
     assert ("switch to the standby on b" in hint, "volume move" in hint) == (True, False)
-
-
-def test_after_a_revert_the_newest_backup_counts_again(cluster: RenamingCluster) -> None:
-    earlier = _go_back(cluster, has_standby=False)
-    cluster.restore_volume("c", "data")
-    cluster.lose()
-    assert cluster.recover().steps[0].backup_at_ns > earlier.at_ns
 
 
 def test_a_recovery_restores_no_backup_of_a_volume_that_is_intact(cluster: RenamingCluster) -> None:

@@ -60,7 +60,7 @@ class SavedCluster(BackupCluster):
         del self.running_attempts[attempt.series.id]
         attempt = self.call(lambda draft: stamp_attempt(draft, attempt, self.backups, self.now_ns()))
         self.disks["c"]["data"] = replace(self.disks["c"]["data"], mark=attempt.marks[0])
-        self.write(lambda draft: record_saved_marks(draft, attempt.item, attempt.marks))
+        self.write(lambda draft: record_saved_marks(draft, attempt, attempt.marks))
         self.count += 1
         made = Backup(
             f"{self.count:08x}", self.now_ns(), generation=attempt.item.generation, marks=tuple(attempt.marks)

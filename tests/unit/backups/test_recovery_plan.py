@@ -294,9 +294,7 @@ def test_a_node_that_returns_has_newer_data_than_the_backup(cluster: LosingClust
     cluster.set_node("c", NodeState.READY)
     cluster.run(2)
     cluster.report_trash("c")
-    assert in_order(
-        cluster.problem("data-left:files"), ["in the trash of node c", "volume use files --node c"]
-    )
+    assert "in the trash of node c" in cluster.problem("data-left:files")
     assert "node recover" not in cluster.problem("data-left:files")
 
 

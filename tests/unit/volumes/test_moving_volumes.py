@@ -294,7 +294,7 @@ REFUSALS: dict[str, Callable[[MovingCluster], object]] = {
     "node a is down; hint: start a again": lambda c: c.set_node("a", NodeState.DOWN),
     "node a is drained; hint: covey node update": lambda c: c.set_node("a", availability=Availability.DRAIN),
     "node a is paused; hint: covey node update": lambda c: c.set_node("a", availability=Availability.PAUSE),
-    "node a has a volume data already; remove it": lambda c: c.volume("a", "data", used=True),
+    "already, which may have writes that .* lacks; remove it": lambda c: c.volume("a", "data", used=True),
     r"cannot run db.1 \(resources: needs 1.0 cpus.*free 0.5 cpus on a": fill_a,
     r"cannot run db.1 \(constraint: needs node.hostname == c.*-rm node.hostname==c db": pin_stopped,
     "is on node c, which is down; start it again, or restore": lambda c: c.set_node("c", NodeState.DOWN),

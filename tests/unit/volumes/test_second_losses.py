@@ -1,6 +1,5 @@
 """A copy survives a second mishap, and a report of the trash that comes late."""
 
-import pytest
 from msgspec.structs import replace
 
 from covey.derived.known_copies import KnownCopies
@@ -57,7 +56,7 @@ def test_a_copy_of_an_unknown_moment_is_named_after_those_of_a_known_one() -> No
     node = cluster.nodes[cluster.third]
     node.mount("data", has_standby=False)
     node.remove_volume("data", "unsent-writes", is_permanent=True)
-    cluster.keep(2)
+    cluster.turn("c", NodeState.DOWN)
     known = KnownCopies(cluster.tables)
     text = ways_text(known, cluster.location("c"))
     assert text.index(cluster.entry().id) < text.index("an unknown moment")
@@ -74,18 +73,15 @@ def test_a_standby_that_is_turned_on_again_is_not_said_to_have_what_is_in_the_tr
     assert (cluster.entry().rows, cluster.status().equal_at_ns) == ({"first"}, 0)
 
 
-@pytest.mark.parametrize("too_early_s", [0, 10])
-def test_a_standby_that_was_passed_over_is_pinned_if_it_turns_out_to_be_newer(too_early_s: int) -> None:
+def test_a_pin_follows_from_the_present_state_and_not_from_what_was_known_at_the_loss() -> None:
     cluster = TrashCluster()
     cluster.turn("c", NodeState.DOWN)
     cluster.turn(cluster.keeper, NodeState.DOWN)
     cluster.start_empty(cluster.id)
     cluster.keep(8)
     (spare,) = cluster.tables.all(SpareCopy)
-    # As if a backup had outranked it, by the last moment that the store had when the leader failed too.
-    outranked = replace(spare, pinned_for="", files_ns=spare.files_ns - too_early_s * 10**9)
-    cluster.write(lambda draft: draft.put(outranked))
+    cluster.write(lambda draft: draft.put(replace(spare, pinned_for="", files_ns=1, mark=None)))
     cluster.turn(cluster.keeper, NodeState.READY)
     cluster.keep(8)
-    assert (cluster.entry().rows, cluster.entry().is_pinned) == ({"first"}, bool(too_early_s))
-    assert any(cluster.entry().id in each.text for each in problems_of(cluster)) or not too_early_s
+    assert (cluster.entry().rows, cluster.entry().is_pinned) == ({"first"}, True)
+    assert any(cluster.entry().id in each.text for each in problems_of(cluster))

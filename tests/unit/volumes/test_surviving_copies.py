@@ -224,7 +224,7 @@ def test_the_advice_of_a_waiting_task_follows_the_list(cluster: TrashCluster, is
     assert "covey trash restore" not in cluster.waiting(cluster.id)[0].status.err
 
 
-def test_an_empty_start_names_the_standby_before_the_older_copy_that_a_move_has_left(
+def test_an_empty_start_names_the_standby_and_not_the_older_copy_that_a_move_has_left(
     cluster: TrashCluster,
 ) -> None:
     cluster.move(cluster.third)
@@ -240,7 +240,7 @@ def test_an_empty_start_names_the_standby_before_the_older_copy_that_a_move_has_
     (moved,) = (each for each in cluster.nodes["c"].trash if each.is_permanent)
     (note,) = left_notes(cluster.tables, cluster.service(cluster.id), cluster.tasks(cluster.id))
     for text in (note, *(each.text for each in problems_of(cluster) if each.key == "data-left:db")):
-        assert text.index(newest.id) < text.index(moved.id)
+        assert (newest.id in text, moved.id in text) == (True, False)
 
 
 def test_the_standby_of_data_that_was_given_up_stays_until_the_user_deletes_it(cluster: TrashCluster) -> None:
@@ -257,13 +257,13 @@ def test_the_standby_of_data_that_was_given_up_stays_until_the_user_deletes_it(c
     assert "trash" not in cluster.problem("data-left") + cluster.problem("trash-pinned")
 
 
-def test_a_pin_outlasts_the_return_of_data_that_the_service_has_left(cluster: TrashCluster) -> None:
+def test_a_pin_is_needed_only_while_the_data_that_the_service_has_left_is_away(cluster: TrashCluster) -> None:
     cluster.turn("c", NodeState.DOWN)
     cluster.only(cluster.third)
     cluster.start_empty(cluster.id)
     cluster.keep(8)
     cluster.turn("c", NodeState.READY)
-    assert (cluster.entry().is_pinned, "trash rm" in cluster.problem("data-left")) == (True, False)
+    assert (cluster.entry().is_pinned, "trash rm" in cluster.problem("data-left")) == (False, False)
     cluster.turn("c", NodeState.DOWN)
     assert f"covey trash rm {cluster.entry().id}" in cluster.problem("data-left")
 
@@ -482,7 +482,7 @@ def test_a_copy_that_the_user_has_turned_down_outranks_nothing(cluster: TrashClu
     cluster.volume(cluster.third, "data", used=True)
     cluster.use(cluster.third)
     (left,) = (each for each in KnownCopies(cluster.tables).of_volume("data") if each.node_id == "c")
-    assert (left.at_ns, left.is_pinned) == (0, True)
+    assert (left.is_removed, left.is_pinned, left.has_own_writes) == (True, False, False)
 
 
 def test_a_copy_that_turns_up_on_an_old_disk_is_listed_last(cluster: TrashCluster) -> None:

@@ -198,7 +198,7 @@ def test_the_newer_of_standby_and_backup_is_taken(cluster: SwitchingCluster) -> 
     cluster.lose_c()
     plan = cluster.recover()
     assert (plan.switches, [bool(each.backups) for each in plan.steps]) == ((), [True])
-    assert [each.skipped for each in cluster.recover(unreadable="no route").switches] == [""]
+    assert "has a better copy" in cluster.recover(unreadable="no route").switches[0].skipped
     cluster.send()
     plan = cluster.recover()
     assert ([each.skipped for each in plan.switches], plan.steps) == ([""], ())

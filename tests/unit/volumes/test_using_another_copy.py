@@ -40,7 +40,7 @@ def test_a_slot_goes_back_and_forth_and_its_tasks_never_overlap() -> None:
     done = cluster.use("c")
     assert (done.service_ids, [(each.home, each.retirement.is_permanent) for each in done.left]) == (
         [id],
-        [("a", True)],
+        [("a", False)],
     )
     assert (cluster.where(id), trash(cluster, "a")) == ([], [])
     cluster.holds = lambda task, state: False

@@ -1,0 +1,299 @@
+"""Copies with marks rank by their history, whatever the clocks say, and a recovery takes only the best."""
+
+import pytest
+from msgspec.structs import replace
+
+from covey.derived.known_copies import KnownCopies, KnownCopy
+from covey.derived.recovery_plan import RecoveryStep
+from covey.model.backups import Backup, SeriesEntry, series_name
+from covey.model.objects import BackupSeries, Meta, SpareCopy, Volume, VolumeMark
+from covey.model.states import NodeState
+from covey.model.volume_marks import mark_of
+from manager.backups.planner import BackupAttempt, record_end, record_removal, record_success, stamp_attempt
+from manager.control.lost_nodes import find_lost_node
+from manager.control.node_recovery import lost_switches, plan_recovery
+from manager.store.lookup import get_cluster
+from manager.volumes.doubts import doubt_all
+from manager.volumes.standby_records import with_standbys
+from tests.support.planners.backup_clusters import POSTGRES
+from tests.support.planners.data_cluster import mount, with_mounts
+from tests.support.planners.problems import problems_of
+from tests.support.planners.standby_cluster import TrashCluster
+from tests.support.planners.switching_cluster import SwitchingCluster
+
+HOUR_NS = 3_600 * 10**9
+
+
+class StampingCluster(SwitchingCluster):
+    """Its backups and standbys have marks. `ahead_ns` is the error of the clock that dates the backups."""
+
+    ahead_ns = 0
+
+    def raise_stamp(self, volume: Volume, at_least: int = 0) -> VolumeMark:
+        mark = replace(mark_of(volume), stamp=max(volume.stamp + 1, at_least))
+        self.volume(volume.home, volume.name, mark=mark)
+        return mark
+
+    def finish(self, attempt: BackupAttempt, error: str = "") -> None:
+        name, source = attempt.series.id, attempt.series.source
+        del self.running_attempts[name]
+        series = next((each for each in self.listed if each.name == name), SeriesEntry(name, source))
+        attempt = self.call(lambda draft: stamp_attempt(draft, attempt, series.backups, self.now_ns()))
+        for volume, mark in zip(attempt.item.volumes, attempt.marks, strict=True):
+            self.raise_stamp(self.tables.get(Volume, volume.id), mark.stamp)
+        made = Backup(f"{self.tables.index:08x}", self.now_ns() + self.ahead_ns, marks=tuple(attempt.marks))
+        if not source.volume:
+            beside = tuple(each.id for each in self.series() if each.source in attempt.item.beside)
+            made = replace(made, database="postgres", beside=beside)
+        self.write(lambda draft: record_success(draft, attempt, "s3:there", made))
+        self.write(lambda draft: record_end(draft, attempt, "", failed=False))
+        others = (each for each in self.listed if each.name != name)
+        self.listed = [*others, replace(series, backups=(*series.backups, made))]
+
+    def save(self, ahead_ns: int = 0) -> str:
+        """Back everything up, and name the last backup."""
+        self.only("a", "b", "c")
+        self.ahead_ns = ahead_ns
+        self.saved()
+        while begun := self.begun():
+            self.finish(*begun)
+        return f"{self.listed[-1].name}:{self.listed[-1].backups[-1].id}"
+
+    def send(self, **state: bool) -> None:
+        for each in list(with_standbys(self.tables)):
+            self.equal_at[each.name], mark = self.now_ns(), self.raise_stamp(each)
+            self.set_standby_state(self.tables.get(Volume, each.id), equal_at_ns=self.now_ns(), mark=mark)
+
+    def go_back(self, backup: str) -> None:
+        self.take(RecoveryStep("db", "1", backups=(backup,), node_id="c", force=True, stop=("db",)))
+
+    def lose_node(self, node_id: str) -> None:
+        self.only(*{"a", "b", "c"} - {node_id})
+        self.set_node(node_id, NodeState.DOWN)
+        self.run(2)
+
+    def forget_backups_since(self, state: list[BackupSeries]) -> None:
+        """Have the series as a cluster does that was recovered from an earlier state."""
+        self.write(lambda draft: [draft.delete(BackupSeries, e.id) for e in self.tables.all(BackupSeries)])
+        self.write(lambda draft: [draft.put(replace(each, meta=Meta())) for each in state])
+        self.write(doubt_all)
+
+    def copies(self) -> list[KnownCopy]:
+        return KnownCopies(self.tables).of_volume("data")
+
+
+@pytest.fixture
+def cluster() -> StampingCluster:
+    return StampingCluster()
+
+
+def test_a_backup_from_a_fast_clock_does_not_outrank_a_later_standby(cluster: StampingCluster) -> None:
+    cluster.covered("db", mount("data"), saved=True)
+    cluster.save(ahead_ns=HOUR_NS)
+    cluster.send()
+    cluster.lose()
+    assert [each.kind for each in cluster.copies()] == ["current", "standby", "backup"]
+    plan = cluster.recover()
+    assert ([(each.skipped, each.warnings) for each in plan.switches], plan.steps) == ([("", ())], ())
+
+
+def test_a_backup_from_a_slow_clock_outranks_an_earlier_standby(cluster: StampingCluster) -> None:
+    cluster.covered("db", mount("data"), saved=True)
+    cluster.now_ms += 2 * HOUR_NS // 10**6
+    cluster.send()
+    backup = cluster.save(ahead_ns=-HOUR_NS)
+    cluster.lose()
+    plan = cluster.recover()
+    assert (plan.switches, [each.backups for each in plan.steps]) == ((), [(backup,)])
+
+
+def test_a_moment_in_the_future_never_wins_among_copies_without_marks() -> None:
+    cluster = SwitchingCluster()
+    cluster.covered("db", mount("data"), saved=True)
+    cluster.saved()
+    cluster.send()
+    (series,) = cluster.series()
+    cluster.write(lambda draft: draft.put(replace(series, good_at_ns=cluster.now_ns() + HOUR_NS)))
+    listed = KnownCopies(cluster.tables, now_ns=cluster.now_ns()).of_volume("data")
+    assert [each.kind for each in listed] == ["current", "standby", "backup"]
+
+
+def test_backups_go_on_after_a_fast_clock_is_corrected(cluster: StampingCluster) -> None:
+    cluster.add("db", mount("data"))
+    cluster.now_ms += HOUR_NS // 10**6
+    cluster.save()
+    cluster.now_ms -= HOUR_NS // 10**6
+    assert cluster.saved()
+
+
+def test_a_recovered_cluster_takes_a_backup_that_was_made_after_a_restore(cluster: StampingCluster) -> None:
+    cluster.add("db", mount("data"))
+    first = cluster.save()
+    cluster.save()
+    cluster.go_back(first)
+    state = cluster.series()
+    last = cluster.save(ahead_ns=-HOUR_NS)
+    cluster.lose()
+    cluster.forget_backups_since(state)
+    assert [(each.backups, each.skipped) for each in cluster.recover().steps] == [((last,), "")]
+
+
+def test_a_recovered_cluster_restores_a_volume_that_its_state_calls_unwritten(
+    cluster: StampingCluster,
+) -> None:
+    id = cluster.add("db", mount("data"))
+    backup = cluster.save()
+    cluster.lose()
+    cluster.write(lambda draft: draft.put(replace(cluster.location("c"), is_written=False)))
+    cluster.stop(id)
+    cluster.write(doubt_all)
+    assert [each.backups for each in cluster.recover().steps] == [(backup,)]
+
+
+def test_a_recovered_cluster_names_the_backup_of_a_volume_that_it_does_not_know(
+    cluster: StampingCluster,
+) -> None:
+    cluster.add("db", mount("data"))
+    cluster.save()
+    (known,) = cluster.listed
+    source = replace(known.source, lineage="later")
+    name = series_name(get_cluster(cluster.tables).id, source)
+    later = SeriesEntry(name, source, backups=(Backup("0123abcd", 1, marks=(VolumeMark("later", 0, 99),)),))
+    cluster.lose()
+    cluster.write(doubt_all)
+    cluster.listed.append(later)
+    (step,) = cluster.recovery().steps
+    assert (name in step.skipped, "covey node recover --replace db c" in step.skipped) == (True, True)
+    assert [each.skipped for each in cluster.recovery("db").steps] == [""]
+
+
+def test_a_standby_of_the_restored_files_counts_again(cluster: StampingCluster) -> None:
+    cluster.covered("db", mount("data"), saved=True)
+    first = cluster.save()
+    cluster.save()
+    cluster.send()
+    cluster.go_back(first)
+    assert [(each.kind, each.is_removed) for each in cluster.copies()[1:]] == [
+        ("backup", False),
+        ("standby", True),
+    ]
+    cluster.send()
+    cluster.lose()
+    assert ([each.warnings for each in cluster.recover().switches], cluster.recover().steps) == ([()], ())
+
+
+def test_after_a_revert_the_newest_backup_counts_again(cluster: StampingCluster) -> None:
+    cluster.add("db", mount("data"))
+    first, last = cluster.save(), cluster.save()
+    set_aside = mark_of(cluster.location("c"))
+    cluster.go_back(first)
+    now = cluster.location("c")
+    cluster.volume("c", "data", mark=VolumeMark(now.id, now.generation + 1, now.stamp + 1), source=set_aside)
+    cluster.lose()
+    assert cluster.recover().steps[0].backups == (last,)
+
+
+def test_a_restored_backup_that_was_removed_is_no_longer_listed(cluster: StampingCluster) -> None:
+    cluster.add("db", mount("data"))
+    first = cluster.save()
+    cluster.save()
+    cluster.go_back(first)
+    (series,) = cluster.listed
+    cluster.write(lambda draft: record_removal(draft, series.name, series.backups[-1:]))
+    assert [each.is_removed for each in cluster.copies()[1:]] == [True]
+
+
+def test_a_second_loss_takes_the_restored_backups_and_not_those_of_the_empty_start(
+    cluster: StampingCluster,
+) -> None:
+    id = cluster.add("db", POSTGRES, mount("data"), backup_database="postgres")
+    cluster.save()
+    cluster.lose_node("c")
+    (first,) = cluster.recovery().steps
+    cluster.start_empty(id)
+    cluster.run(8)
+    cluster.save()
+    cluster.take(*cluster.recovery("db").steps)
+    (node,) = cluster.where(id)
+    cluster.lose_node(node)
+    assert "on node c" in cluster.recovery(node=node).steps[0].skipped
+    (second,) = cluster.recovery("db", node=node).steps
+    assert (len(first.backups), second.backups, second.skipped) == (2, first.backups, "")
+
+
+def test_a_recovery_skips_a_service_whose_best_copy_is_in_a_trash(cluster: StampingCluster) -> None:
+    cluster.add("db", mount("data"))
+    cluster.save()
+    mark = cluster.raise_stamp(cluster.location("c"))
+    entry = SpareCopy("b.1", name="data", node_id="b", entry_id="a" * 12, files_ns=1, mark=mark)
+    cluster.write(lambda draft: draft.put(entry))
+    cluster.lose()
+    (step,) = cluster.recover().steps
+    assert ("has a better copy" in step.skipped, entry.entry_id in step.skipped) == (True, True)
+    assert [each.skipped for each in cluster.recovery("db").steps] == [""]
+
+
+def test_a_switch_to_an_older_standby_needs_the_name_of_its_service(cluster: StampingCluster) -> None:
+    cluster.covered("db", mount("data"), saved=True)
+    cluster.save()
+    cluster.lose()
+    lost = find_lost_node(cluster.tables, "c")
+    switches = lost_switches(cluster.tables, lost, cluster.equal_at)
+    plans = (plan_recovery(cluster.tables, lost, [], each, switches, "no route") for each in ((), ["db"]))
+    assert [bool(each.switches[0].skipped) for each in plans] == [True, False]
+
+
+def test_a_volume_that_a_service_no_longer_mounts_is_not_missed(cluster: StampingCluster) -> None:
+    id = cluster.add("db", mount("data"), mount("other"), saved=False)
+    cluster.lose_node("c")
+    cluster.start_empty(id)
+    cluster.run(8)
+    assert "volume data, other" in cluster.problem("data-left:db")
+    cluster.update(id, lambda spec: with_mounts(spec, mount("other")))
+    cluster.run(20)
+    assert "in volume other on" in cluster.problem("data-left:db")
+
+
+@pytest.mark.parametrize("was_running", [True, False])
+def test_the_old_home_is_a_problem_only_if_it_may_have_unsent_writes(was_running: bool) -> None:
+    cluster = TrashCluster()
+    if not was_running:
+        cluster.stop(cluster.id)
+        cluster.keep(15)
+    cluster.turn("c", NodeState.DOWN)
+    move = cluster.begin_planned(cluster.recovery().switches[0].move)
+    cluster.run(1)
+    cluster.copy(move)
+    assert cluster.end(move)
+    cluster.keep(8)
+    assert not cluster.problem("data-left")
+    cluster.turn("c", NodeState.READY)
+    (entry,) = cluster.nodes["c"].trash
+    found = [each for each in problems_of(cluster) if f"covey trash rm {entry.id}" in each.text]
+    assert [each.is_trouble for each in found] == [True] * was_running
+
+
+def test_a_standby_at_rest_keeps_up_with_the_stamps_of_backups() -> None:
+    cluster = TrashCluster()
+    stamp = cluster.nodes["c"].raise_stamp("data").stamp
+    cluster.report_volumes("c")
+    sent = cluster.calls["difference"]
+    cluster.keep(12)
+    assert (cluster.status().mark.stamp, cluster.calls["difference"]) == (stamp, sent)
+
+
+def test_a_disk_that_went_back_by_seconds_does_not_count_up_to_its_standby() -> None:
+    cluster = TrashCluster()
+    cluster.report_volumes("c")
+    old = cluster.nodes["c"].image()
+    cluster.add_row("newer")
+    cluster.keep(12)
+    cluster.nodes["c"].put_back(old)
+    cluster.new_leader()
+    for _ in range(5):
+        cluster.nodes["c"].raise_stamp("data")
+    cluster.keep(20)
+    assert (cluster.nodes[cluster.keeper].standby_rows("data"), bool(cluster.location("c").fault)) == (
+        {"first", "newer"},
+        True,
+    )
