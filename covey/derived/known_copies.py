@@ -167,7 +167,7 @@ class KnownCopies:
     # --- histories ---
 
     def placed(self, copy: KnownCopy, backup: str = "") -> KnownCopy:
-        """Say where a copy is in its history, and whether it is discarded. `backup` is as for `VolumeHistory.relation`."""
+        """Say where a copy is in its history, and whether it is discarded. A `backup` is `SERIES:BACKUP`."""
         if copy.mark is not None and not copy.mark.stamp:
             copy = replace(copy, mark=None)
         if 0 < self._now_ns < copy.latest_ns - limits.copy_moments_apart_ns:

@@ -424,9 +424,11 @@ def test_the_series_of_a_doubted_or_restored_volume_is_meant_unless_another_is_n
         cluster.write(doubt_all)
     else:  # without a backup since, the last one may be of an empty start
         cluster.restore_volume("c", "data")
-    marks = (VolumeMark(id, int(cause == "restore"), 1),)
+    marks = {name: (VolumeMark(name, int(cause == "restore"), 1),) for name in ("a", id, "c")}
     listed = [
-        SeriesEntry(name, BackupSource("db", "1", "data", name), backups=(Backup(name, at, marks=marks),))
+        SeriesEntry(
+            name, BackupSource("db", "1", "data", name), backups=(Backup(name, at, marks=marks[name]),)
+        )
         for at, name in enumerate(("a", id, "c"))
     ]
     assert without_earlier_series(cluster.tables, listed, ["db.1"]) == listed[bool(cause) :]
