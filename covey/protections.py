@@ -1,4 +1,4 @@
-"""The settings that protect a service, and which of them a rollback keeps (ADR "Protections end only on request"). Pure.
+"""The settings that protect a service, and which of them a rollback keeps (ADR 77). Pure.
 
 A *statement* is what a spec says of one: its entries or a digest of its value, `ENDED` if a label turns it off, or else
 nothing. A revision has those of the files that last deployed its service. So another value was set by hand.

@@ -7,6 +7,14 @@ is killed, the key that the file was last written with opens all there is, and `
 A manager is locked when coveyd starts, not when only one of its processes restarts. A new unlock key is used only after a
 command has printed it, so an interrupted command locks nobody out. A new manager gets the key before it writes any
 state. `store.msgpack` is encrypted too, so a manager on etcd that loses it must be demoted and promoted again.
+
+If the unlock key encrypted each file, a rotation would change several, and need both keys after a crash. The host key
+stays in memory, because `RUN` may be on a disk. Turning autolock on copies the log under a new key while the manager is
+stopped: the old key has been on the disk, and free pages would keep entries under it. Containers keep running on a
+locked manager, unlike in Docker, or a restart of coveyd would be an outage.
+
+The node's key is encrypted but not replaced, since its id is derived from it. A rotation keeps the host key, so an old
+copy of the disk with its old unlock key also opens newer copies of that disk.
 """
 
 # shell: draws the host key, and notes when it was wrapped

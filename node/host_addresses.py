@@ -3,6 +3,10 @@
 An address that was given as such stays. One that coveyd chose, or that was given as an interface, is followed: when the
 host no longer has it, the node takes the address which that interface has now. It never takes that of another
 interface, which may face the internet while a VPN is down.
+
+A manager does not take a new address while its own node still answers at the old one: its disk was copied. Managers
+that have all moved meet by `set-address --manager-addr`, which needs no leader. `covey join` would need one, and
+`--force-new-cluster` can lose writes.
 """
 
 from ipaddress import ip_address

@@ -2,6 +2,10 @@
 
 Its certificate has expired or is not valid yet, or the managers have other addresses. It gets a new certificate for
 its key, and the managers' addresses. Its containers are not touched.
+
+A new node in its place would have lost its labels and its volumes. It needs a join token, and a manager the managers'
+token: if an expired certificate were enough, certificates would in effect never expire. So a node's key stays valuable
+until the node is removed.
 """
 
 # shell: asks managers, and restarts the processes that connect to them

@@ -1,4 +1,19 @@
-"""The settings of coveyd: `/etc/covey/coveyd.toml`, overridden by flags. Errors name the setting and the remedy."""
+"""The settings of coveyd: `/etc/covey/coveyd.toml`, overridden by flags. Errors name the setting and the remedy.
+
+A new setting is a field of `DaemonSettings`, from which its flag, its key and its row in the reference derive. Add a
+field of the same name and default at the end of `NodeConfig`, where the node's processes read it.
+
+* If only coveyd reads it, write `into=None`, and leave `NodeConfig` alone.
+* If the processes need a parsed value, such as bytes for `2g`, write `into="NAME"`, and give `DaemonSettings` a
+  property `NAME` that parses it.
+* If it is a path, write `is_path=True`.
+* If some values are wrong, refuse them in `_check`, with the flag, the value and a remedy.
+* If a change needs no restart of the processes, add it beside `log_level` in `node/daemon.py:reload`.
+
+During an upgrade, coveyd and its processes can be of different releases. An older coveyd does not write the field, so
+its default must keep the earlier behaviour. Older processes refuse a field that they do not know, so `RUN/node.json`
+has it only if it is set.
+"""
 
 import os
 import re

@@ -1,4 +1,20 @@
-"""What every run of the tests shares: the rules for skips and crashes, which run has a test, and removing leftovers."""
+"""What every run of the tests shares: the rules for skips and crashes, which run has a test, and removing leftovers.
+
+* A test that needs root has the mark `root`; `pyproject.toml` explains all marks. Such tests run in several processes,
+  and beside other people's clusters.
+* `make test` runs only the case of each main feature that `tests/support/runs/main_features.py` lists. The marks
+  `campaign` and `longer` need `COVEY_E2E_LONG=1`.
+* Kills by `dev.kill`, `devcluster.nodes` and `covey dev` are expected. Declare any other crash with
+  `@pytest.mark.may_crash(REGEX)`.
+* No test bed asks registries for newer images: coveyd has `COVEY_IMAGE_CHECKS=off` in its environment there, which
+  changes the default of `--image-checks`. A test that turns it on uses only a registry that it has started.
+* End-to-end tests share a cluster, the fixture `dev`, which is reset after each test, also its settings. `dev.create`
+  creates a service with short delays, and waits until all nodes send it traffic. With the fixture `quick_commands`,
+  commands return as soon as all tasks run, not two seconds later.
+* To see what the kernel has in a namespace, use `tests/support/networks/kernel_view.py`: it shares no code with Covey.
+* Property tests use the same examples in every run; `--hypothesis-profile default` tries new ones. They try all
+  examples in `make campaign`, and a quarter in `make test`. For other than 100, write `max_examples=examples(n)`.
+"""
 
 import gc
 import os

@@ -1,4 +1,9 @@
-"""Makes and loads dumps in a task: by a command of its service, or by the script of a database that Covey knows."""
+"""Makes and loads dumps in a task: by a command of its service, or by the script of a database that Covey knows.
+
+While a slot awaits a dump, the agent closes the task's own network namespace and suspends its health checks, so that no
+client writes rows which the dump then drops. Rules on the node would miss macvlan traffic. A separate container for the
+load would need its own placement, secrets and clean-up, and could not load into a running server.
+"""
 
 # shell: runs commands in containers
 

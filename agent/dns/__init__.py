@@ -28,4 +28,7 @@ Rules:
 * A name that is ours is never asked elsewhere.
 * Every queue, message and wait has a limit, in `covey/limits.py` or at the top of its module. Whatever a container
   sends, the worst that can happen is that it gets no answer.
+
+CoreDNS or dnsmasq would be another program to install, and cannot serve several namespaces at once. Prototypes with
+dnslib and dnspython answered only 6,000 and 4,200 queries a second.
 """

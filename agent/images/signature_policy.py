@@ -1,12 +1,14 @@
 """What a host's containers-policy.json(5) demands of an image, by the name that a service has for it. Pure.
 
 skopeo checks signatures, but it looks up the place that it copies from: a mirror, or the folder with a loaded image. So
-the requirements of the name are looked up here, and given to skopeo as the whole policy of that copy (ADR 43).
+the requirements of the name are looked up here, and given to skopeo as the whole policy of that copy.
 
 An image that the node has, even under another name, is checked against the registry unless it has passed with the same
 name, requirements and keys. That fails while the registry is down, and with `--pull never`. An image from a mirror
 needs a signature for its original name; if the mirror has none, the registry is asked. A task does not start if the
 policy or a key cannot be read. A folder `registries.d` beside the file `signature-policy` replaces the host's.
+
+Signatures are not verified at each start, because no task could then start while the registry is down.
 """
 
 from collections.abc import Iterator, Sequence

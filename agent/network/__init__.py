@@ -68,4 +68,7 @@ tasks reset their connections to its address. Those that are open are aborted, a
 
 Rules inside: what is ours is recognised by its name (`names`), and nothing else is ever changed. All state follows from
 what managers say or lately said, and what the kernel holds: there is no file that could be out of date.
+
+Why nftables for virtual addresses: IPVS, which Docker Swarm uses, is missing from some kernels, and a proxy in user
+space loses the client's address.
 """

@@ -27,4 +27,8 @@ Which file does what
 - `path_conditions`: cause and remedy of a broken path.
 - `probe_devices`: the namespace, its devices, and the packets.
 - `path_prober`: runs it all, one round a second.
+
+A ping over the ingress network would fail where there is none, or where hosts drop ICMP. If the agent answered, a busy
+one would look like a broken path. No task is moved for a broken path: it is unknown which end is at fault, and one
+firewall rule could empty a cluster. Probes show no faults of checksum offload or of a network's forwarding entries.
 """

@@ -1,4 +1,4 @@
-"""The node's proxy for routes: an HAProxy that the agent starts, and changes through its runtime API (ADR 40).
+"""The node's proxy for routes: an HAProxy that the agent starts, and changes through its runtime API.
 
 * `proxy`: what the rest of the agent needs of it.
 * `desired`: what the proxy should serve, from the table of the ingress network.
@@ -29,4 +29,9 @@ Rules:
   updated program need a new process.
 * HAProxy holds all state, so the next agent reads it there. Keys and logins are only in memory, its and the agent's.
 * What people typed becomes a key in a map, or a name in the list of certificates. It is never part of a command.
+
+In a trial, reloads lost 3 % of the requests on kept connections, and would need keys in files. Caddy closes idle
+connections at each change, which lost 1 to 4 %. Debian has no package of Traefik, and a proxy in a container needs an
+image on every node. The spare backends cost about 11 MB. coveyd does not supervise HAProxy, because it restarts all its
+children when a setting changes.
 """

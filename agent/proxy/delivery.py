@@ -9,6 +9,10 @@ A client sends a request again, unasked, if it is told that nobody has read it: 
 * before 3.0, if a task ends while the body is still being sent to it. No rule runs then. But a stream that has had an
   interim answer is not called refused, so those requests get one. gRPC's clients fail on an interim answer, so their
   calls, which state no length, get none and may be repeated.
+
+A new connection doubles the proxy's processor time for a small request. Reusing connections for GET would not do, as a
+GET can crash a task too. Nor would turning HTTP/2 off, as clients also repeat a request when a kept HTTP/1.1 connection
+ends. Versions between 2.6.12 and 3.0 are not tested.
 """
 
 from covey import limits

@@ -6,6 +6,11 @@ or a long pause then changes nothing.
 
 The leader's clock may be the wrong one. So each heartbeat reports the last offset, and if most nodes have one, the leader
 tells it (`manager/dispatcher/clock_offsets.py`). Then the others count as right.
+
+Asking the kernel whether NTP has synchronised the clock would not do: many hosts have a right clock without NTP, and
+the reverse. If the leader judged by the times in heartbeats alone, a delayed one would look like a clock that is
+behind. Such a node is only ranked last, because its tasks work. In a cluster of two, the condition is always on the
+node that does not lead.
 """
 
 from dataclasses import dataclass

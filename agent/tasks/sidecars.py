@@ -3,6 +3,11 @@
 A sidecar is created in the namespace of its owner's running container, and starts once that is healthy. An owner that is
 to stop is drained first, since the connections to its ports may be the sidecar's. Then the sidecar stops, and then the
 owner. If the owner ends first, the sidecar is killed: a tunnel may have ended with it. None of this needs a manager.
+
+Tasks of several containers would change every layer, so a sidecar is a service that names its owner. Both have one
+replica and stop first, since pairing slots would need rules for two owners in one slot. A namespace in which a
+container with `NET_ADMIN` has started is never repaired: a default route that is put back would send a VPN's traffic
+out in the clear.
 """
 
 from collections.abc import Iterator, Mapping

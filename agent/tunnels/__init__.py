@@ -41,4 +41,15 @@ Which file does what
 - `plan`: the steps from what is there to what should be.
 - `audit_findings`: what an audit says of differences.
 - `io/`: reads the host and applies steps; decides nothing.
+
+Why it is built this way:
+
+* IPsec is not in every kernel, fails silently if policies exist without ciphers, and is hard to check.
+* Tunnel addresses are IPv6, which costs 20 bytes: every private IPv4 range may be in use, and an IPv4 VXLAN socket
+  accepts plaintext and tunnelled packets alike. VXLAN over an IPv6 underlay would need another UDP port, as the guard
+  drops this one.
+* Changing a device's key in place would lose packets, and a device has only one key. Hence the second device.
+* Nodes make their own keys. With keys from the managers, these could read the traffic.
+* A switch to encryption without a pause would need a second VXLAN device on each bridge, and three stored steps.
+* Debian's wireguard-go of 2022 reaches 1 to 4 % of a bare link's throughput, so the kernel's WireGuard comes first.
 """

@@ -2,6 +2,20 @@
 
 `covey.model.volume_marks` and `told_volumes.py` have the rules. Nothing is marked, stamped or retired unless the told
 volumes are current.
+
+* The node stores the id and generation beside the files. It creates a directory only for a `NEW` volume, and marks one
+  only if `origin` and `created_ns` (unless 0) match.
+* The node compares, and reports the `fault` with the generation and stamp that it was told. Managers ignore a verdict
+  on earlier values. They take a higher generation or stamp from the home, and a higher stamp from the standby.
+* It raises the stamp each minute while a task can write, when that ends, and before each backup, snapshot or move, but
+  only after a successful comparison since the agent's start. It syncs the stamp before it reports it, so power cuts and
+  `cp -a` raise no alarm. A full disk skips a raise.
+* Whatever raises the generation sets it and the stamp above those of the disk, the record and the series.
+
+A volume counts as *written* if it `is_written`, or an assigned writer's status does not list it as unwritten. A silent
+node's list counts only for folders. Nodes look for changes since the first mount, within a bound, every ten seconds and
+at a task's end. An incomplete scan, a writer's end without one, its node's silence, a restore, a database server, and a
+named volume's earlier files set `is_written`.
 """
 
 # shell: changes the records of volumes in threads

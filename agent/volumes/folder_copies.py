@@ -3,6 +3,9 @@
 The node keeps this, and not the managers, since only it sees every container and resolves symbolic links. An entry
 lasts until the volume's files may change. It stops being current before a container gets the folder writable,
 or the volume that the folder is in.
+
+Comparing the files at the switch would not do: the check of risks runs in a transaction, and cannot ask nodes. Programs
+of the host and other hosts are not noticed, so the copy of a folder on a file server is never current.
 """
 
 import logging

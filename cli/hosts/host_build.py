@@ -1,4 +1,4 @@
-"""Has a host build the Debian package from the source that this command carries (ADR 74)."""
+"""Has a host build the Debian package from the source that this command carries."""
 
 import asyncio
 import re

@@ -2,6 +2,10 @@
 
 The cluster stores a `NodeReboot` before the first change, and forgets it at the very end. All that follows can be
 repeated, so a second run calls `finish` for a node that has one.
+
+Neither a colleague nor the planners could read a file on the operator's machine, and Docker's clients could remove a
+label. The leader does not drive this: agents would need a call that installs packages and reboots, which any manager
+could then use.
 """
 
 import time

@@ -1,4 +1,10 @@
-"""Where a host's package comes from: from `--package`, or from a build of this command's own version (ADR 74)."""
+"""Where a host's package comes from: from `--package`, or from a build of this command's own version.
+
+A package runs as root wherever it is installed, so only those that managers have built go to other hosts. Published
+packages would need a licence, a signing key and a server, and cover no unreleased commit. To fetch the source by git,
+hosts would need the user's credentials. `pip install` would lose apt's dependencies, and the switch between versions in
+one step.
+"""
 
 import hashlib
 import os

@@ -23,4 +23,9 @@ Invariants:
 * Each service is created stopped, and only `start_rule.decide` lets it start. An import never changes a service that
   has started.
 * No task starts before the managers know where its volumes are, and no import writes to a volume that a task has used.
+
+Scaling a service to 0 in the swarm destroys its number of replicas and its tasks, which alone say where the data is. So
+exports keep a history, and 0 replicas count as the stop; a label would miss stops by hand. A service that was kept
+stopped is made anew, not updated: a failed update would roll back to the old release, on the new data. Bound folders
+are compared, not copied, because they are the host's, and may be shared.
 """

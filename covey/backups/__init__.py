@@ -20,4 +20,14 @@ password.
 A backup is *whole* once its snapshot is tagged as complete. Other snapshots are never listed or restored.
 
 Credentials never appear in a command's arguments, in a file on disk, or in an error message.
+
+A backup must never cost data:
+
+* A damaged repository is left, and its series goes on in `SERIES.N`. restic deduplicates by its index, so new backups
+  there would succeed and not restore. `restic repair` needs version 0.17, and deletes at the destination. A new series
+  would make each restore ask which one is meant.
+* No error advises `backup run` before a restore: that backup would be the newest, and so the one that is restored.
+* A dump is made before the files that belong to it. They are protected with it, and none expires while it fails.
+* restic walks by paths while tasks may swap folders for links, so it runs in a root of its own.
+* Nodes keep no cache of restic, which would hide damage of the repository.
 """

@@ -11,5 +11,5 @@
 * `cluster_transfers` brings base images from the cluster, and built images into it; `buildah_export` reads only
   the layers that the cluster lacks.
 
-A step whose inputs are not certain is left as it is, and built without the cache, or else refused (ADR 53).
+A step whose inputs are not certain is left as it is, and built without the cache, or else refused.
 """

@@ -354,7 +354,7 @@ class Buildah:
         ):  # by default a step may be in the host's network, whose traffic it must not read
             options.append("--cap-add=NET_RAW")
         elif self._build.for_docker_client:
-            options.append("--network=host")  # ADR 53
+            options.append("--network=host")  # buildah's bridge would leave firewall rules after a kill
         if network in ("default", "host"):
             options.append("--uts=host")  # steps get the host's /etc/hosts, which has only the host's name
         if network == "none":  # buildah 1.28 then writes no /etc/hosts

@@ -22,4 +22,9 @@ changes of their files share.
 Calls that are safe to repeat (reads, and changes that were certainly not made) are retried for the few seconds
 that an election may take (`retry`). If a change may or may not have been made, the caller decides. Nothing here
 caches or prints.
+
+coveyd, the manager and the agent each have a socket of their own, so that no call is proxied, and a bug in the
+supervisor cannot affect the API. Removing and restoring volumes are functions here, and no RPCs of the managers: those
+would not work on a worker without them. Refusals that concern one node stay in its agent. A restore never removes a
+volume that has files, however it ends.
 """

@@ -1,4 +1,10 @@
-"""Says whether a service or task is a database server, and on which files. Managers, agents and commands all ask here."""
+"""Says whether a service or task is a database server, and on which files. Managers, agents and commands all ask here.
+
+A declaration, or a server program on that database's files, is certain, and may make other tasks wait. An image's name,
+a path, or files alone are a guess, which may only change an order or cause a warning; otherwise backup tools would hold
+up their server. Refusing start-first with any volume would fail files that work, such as those with uploads. A lock on
+the directory would need a process that holds it across restarts of the agent.
+"""
 
 import re
 from collections.abc import Iterable, Sequence

@@ -1,4 +1,15 @@
-"""Tells why a task waits for its data, for how long, and what a person can do. `covey.wording.waits` words it. Pure."""
+"""Tells why a task waits for its data, for how long, and what a person can do. `covey.wording.waits` words it. Pure.
+
+If the home cannot take the task, it waits. It stays on a silent node, or else is pending. A binding is *free* if it
+`may_start_empty`, or if it is unwritten, neither busy nor in doubt, and no assigned task mounts it. If the task cannot
+be placed otherwise, as few free bindings as possible get another volume, in the assignment's transaction.
+
+The wait is the service's `--data-wait`, else one that a person set for the cluster, else two minutes with `separate`,
+else unlimited. `separate` never shortens it for a database, a member, or a single replica's named volume. The longest
+wait of a binding's writers counts, or without any that of its readers; only these can be started empty, or a reader
+whose writers have no task. No wait runs while a task of the binding runs on a node that is up. None ends during a
+reboot, a condition, a mass silence or an operation, with a standby, or for a volume in doubt that has backups.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property

@@ -15,6 +15,16 @@ For each name that it mounts, the first row that fits decides:
 
 *Candidates* are the name's written volumes that are not old. Services are *connected* by sidecars and by names of the
 last four rows. They are *apart* if constraints allow each some node, but none to all.
+
+Nodes with an unwritten directory are preferred. An `OLD` directory excludes its node, unless that is retiring it. A new
+binding awaits the first report of each node that has joined and is up (`Node.awaits_volumes`). While a node is unheard,
+or a volume of the name is in doubt, only `start --empty` permits a new binding. A dumped slot without volumes is
+`unloaded` after a cluster's restore.
+
+`auto` means `shared`. Replicas that cannot share the home stay pending, and so does a database's second one. Declaring
+`separate` binds the existing slots, or slot 1, to the service's volume. A service is *split* if its slots have several
+volumes of one name without `separate`. It keeps them, and is listed as a problem. Once they name one volume, its
+bindings merge, also with the cluster's.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

@@ -4,6 +4,9 @@ Many texts mean the same spec: `NET_ADMIN` and `CAP_NET_ADMIN`, a default that i
 such as Ansible compare texts. So a revision keeps its *wording*: the places where the client's text differs from Covey's
 own translation with all defaults. A difference applies only while Covey's value in that place stays the same, so it can
 never hide what `covey` changes later.
+
+Storing the whole JSON would double each revision, have passwords, and be wrong after a change by `covey`. An update of
+the wording alone makes no revision, or a tool that updates every five minutes would flush the history.
 """
 
 from collections.abc import Iterator, Mapping

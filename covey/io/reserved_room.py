@@ -8,6 +8,9 @@ other process can take them. They also count against quotas. sqlite does not see
   disk another writer would get the blocks first, so there it keeps the old file, as a crash before its deletion would.
 
 Reserving never fails: a disk that has no room, or a file system that cannot reserve any, leaves the database with less.
+
+A ballast file would not do: the container that filled the disk takes its space first. File systems that copy on write,
+such as Btrfs and ZFS, do not keep the reservation.
 """
 
 import errno

@@ -1,4 +1,8 @@
-"""User namespaces of tasks: user and group N inside are `FIRST_ID` + N on the host (ADR 67)."""
+"""User namespaces of tasks: user and group N inside are `FIRST_ID` + N on the host.
+
+All tasks map to the same ids, so nothing is allocated, or recovered after a crash. Tasks that have escaped their
+containers are therefore not kept from each other, and they share the kernel's quotas for a user.
+"""
 
 import ctypes
 import fcntl

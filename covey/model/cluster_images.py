@@ -1,4 +1,4 @@
-"""Images that the cluster keeps itself, and the rules for their names. Pure. See ADR 35.
+"""Images that the cluster keeps itself, and the rules for their names. Pure.
 
 A name without a registry host means the cluster's image if there is one, and so does any name with its digest. A name
 with a host means the registry's, unless the same deploy has built it, or a Compose project builds it. A service is

@@ -1,9 +1,13 @@
-"""How anonymous volumes outlive their tasks (ADR 46). Pure.
+"""How anonymous volumes outlive their tasks. Pure.
 
 Compose keeps a container's anonymous volumes when it replaces the container. So managers give those of a project names,
 one for each slot, and likewise those of database servers (`covey.derived.database_volumes`). From then on they are
 volumes like any other, and no prune takes them. Those of a project have the id of the service, so `down` and `up` give it
 new ones, as in Compose. A database server gets its own again.
+
+If agents named the volumes, the scheduler would not know them. The marks are labels, because an update through Docker's
+API would drop fields. No task is replaced only to name a volume: that would lose the files that the name is to keep.
+Jobs and services with canaries get no names, as their tasks overlap.
 """
 
 import hashlib

@@ -8,6 +8,27 @@
 | `MISSING` | its home lacks its files, or was removed | wait |
 | `IN_DOUBT` | the cluster was restored, and other files may be newer | go on if they run, or else wait |
 | `OLD` | other files have taken its place | never get it |
+
+The rules around the transitions (ADR 79):
+
+* *Rivals* are volumes in doubt that share a name, if one is unbound, and another is bound other than by `@NODE`.
+* A node is *unheard* from a cluster's restore, or `accept-loss`, until its first verdicts, or its removal.
+* A directory is found if no record or operation has its node and name; an `OLD` record must also match it. It is
+  `IN_DOUBT` if it is written and its node is unheard, else `OLD` if its id is another record's, else `READY`. It keeps
+  its id only if the store lacks that.
+* Leave and replace set `retirement`; doubt, use and its completion clear it. Once the home is heard and no container
+  has the directory, it goes to the trash, before any successor is created. Folders, volumes with options, unwritten
+  volumes, and files that `volume use` accepts stay in place.
+* `volume use` changes the bindings at `--from`, else those that left the chosen files, else those of the name's only
+  bound volume, but no other node's `@NODE`. A task's other volumes follow. It first takes a retired directory from the
+  trash. If the bound volume has a fault, is in doubt, or its home is down, a directory with its id and no lower
+  generation or stamp becomes its home. Any other files are another volume, with their own series of backups.
+* A restore keeps its target's id. `volume restore --node` and `trash restore` end with `volume use` if the home is down
+  or has a fault.
+* A move gives its target a much higher stamp, so no raise on the source meanwhile makes the target look old.
+* An `@NODE` binding ends when its volume gets another home. Removing a volume deletes its record and bindings; a node
+  repeats a removal until the managers have stored it. An unbound record without a directory goes once no copy or
+  `replaced_id` names it.
 """
 
 from collections.abc import Mapping

@@ -21,6 +21,10 @@
 Only TLS 1.3 is accepted. grpcio has no setting for this, but it reads the list of TLS 1.2 cipher suites from the
 environment when it is first imported. With a single suite that no TLS 1.2 client offers (it needs a pre-shared
 key), only TLS 1.3 is left. So this package must be imported before grpc, and raises an error if it was not.
+
+The roles of a new method: `READERS` admits viewers, and needs a line in `tests/unit/wire/test_viewers.py`.
+`STACK_READERS` and `DEPLOYERS` admit pipelines, and need rules in `manager/api/pipelines/calls.py`. Every method that
+viewers may not call gets an audit line by itself; list one that only reads in `audit_lines`.
 """
 
 import os

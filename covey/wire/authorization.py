@@ -3,6 +3,10 @@
 Viewers may do only what is listed: the methods that have the roles `READERS`, and here the calls to nodes and the paths
 of Docker's API. So whatever is added is refused to them until somebody lists it. See `viewer_responses` for what is taken
 out of the answers. The same holds for pipelines, whose calls `manager.api.pipelines` then keeps within their stack.
+
+Allowing every `GET` would include `/swarm` with its join tokens. Viewers see variables, because arguments, labels and
+logs tell as much. They do not see the options of mounts, because no secret can carry a share's password. Their
+certificates have another organizational unit, so that code which overlooks a field cannot take one for an operator's.
 """
 
 import re

@@ -38,7 +38,6 @@ html_search_scorer = str(Path(__file__).with_name("search_scorer.js"))
 html_copy_source = html_show_copyright = html_use_index = False
 
 INDEX = "docs/index"
-DECISIONS = "docs/adr/index"
 PROJECT_PAGES = ["CHANGELOG", "SECURITY", "CONTRIBUTING"]
 DIAGRAM_SCALE_MIN = 0.75  # a diagram that still does not fit scrolls, so that its text stays readable
 SIDEBAR_GROUP = re.compile(r'(<p class="caption".*?</p>)(.*?)(?=<p class="caption"|\Z)', re.DOTALL)
@@ -77,8 +76,6 @@ def add_navigation(app: Sphinx, page: str, source: list[str]) -> None:
         source[0] += format_toctree("Overview <self>", f"All pages, by task <{INDEX}>")
         for group, pages in read_groups(Path(app.srcdir, f"{INDEX}.md").read_text()).items():
             source[0] += format_toctree(f':caption: "{group}"', *pages)
-    elif page == DECISIONS and any(Path(app.srcdir, DECISIONS).parent.glob("[0-9]*.md")):
-        source[0] += format_toctree(":glob:", "*")
 
 
 def fold_navigation(app: Sphinx, page: str, template: str, context: dict[str, Any], tree: object) -> None:

@@ -1,4 +1,4 @@
-"""Runs the builds of Docker's clients on a manager, one at a time, with the code of `covey build` (ADR 53).
+"""Runs the builds of Docker's clients on a manager, one at a time, with the code of `covey build`.
 
     gateway ── supervisor ── worker ── buildah ── a step
                              └─ in a cgroup, with namespaces for processes and mounts
@@ -16,4 +16,12 @@ client's login. One that only an ONBUILD step or an expression like `${NAME%suff
 Secrets stay in memory, unless a step writes them to a file. Build arguments are in no list of processes, except those
 that would affect buildah itself as variables, such as `PATH`, `HOME` and `LD_*`. As in Docker, the image's history has
 them.
+
+Compose, Testcontainers and pipelines build through the socket, so both of Docker's protocols are served; the classic
+one alone has no secrets, and Docker has announced its removal. BuildKit itself is in Debian only as a part of dockerd,
+and does not see the cluster's images. A build as a task would need an image with a builder, and a privileged container.
+
+buildah leaves its step running when it is killed, hence the namespaces and the supervisor. Steps use the host's
+network, because buildah's bridge would add firewall rules that nobody removes after a kill. One build runs at a time,
+so the limits are totals, and cleaning up needs only one lock.
 """

@@ -19,4 +19,9 @@ Rules:
 * It decides nothing: reasons, plans and differences come from the managers and `covey.wording`, as for `covey`.
 * Templates escape everything; nothing is marked as safe. There are no inline scripts or styles.
 * A page has a bounded size, however large the cluster is.
+
+A web server on the managers would need accounts, a certificate that browsers trust, and another open port. An
+application in the browser would need a build step, and a second copy of the wording. The token is in the path, because
+browsers send the cookies of 127.0.0.1 to all its ports, where `covey port-forward` puts containers. Pages use
+WebSockets, because each stream of server-sent events takes one of a browser's six connections.
 """

@@ -1,7 +1,9 @@
-"""A member of a clustered service gets the overlay addresses of its slot's last task again (ADR 60).
+"""A member of a clustered service gets the overlay addresses of its slot's last task again.
 
 Redis Cluster, for one, stores the addresses of its peers with its data. So they are kept in the binding of that
 data, which outlives the tasks, the service and the network.
+
+That is a preference, and no reservation: forgotten volumes could otherwise exhaust a network.
 """
 
 from collections.abc import Iterator

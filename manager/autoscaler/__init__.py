@@ -8,4 +8,8 @@ Agents sample the tasks of these services, and send the samples with their heart
   service's current revision. The orchestrator does the rest, as for any other number of replicas.
 
 A new leader has no samples and no history: it changes nothing until samples come, and every window begins again.
+
+A revision for each scaling would flush the history, and be what a rollback undoes. A field of the service would make
+the updates of Docker's clients "out of sequence". So a revision is not constant: nothing may cache its replicas by its
+id. Prometheus as the source of samples would be something else to install and keep running.
 """

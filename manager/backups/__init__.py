@@ -25,4 +25,8 @@ Invariants:
   old data enters a series only by a restore, or if the store has gone back too. Then earlier backups are protected.
 * A series has one attempt or check at a time. A backup that is due stays due (`owed_ns`) until an attempt succeeds.
 * The stable revision decides: canaries are not saved, and a candidate's settings count once it is promoted.
+
+A restore of several volumes marks each before it writes it, and clears all marks in one transaction. They cannot be
+exchanged in one step, because they may be on different file systems. `stamps` compares the series with the store, not
+with the disk: an old disk catches up before the next backup.
 """

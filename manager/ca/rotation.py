@@ -1,4 +1,4 @@
-"""Decides the steps of a rotation of the root certificate. See `covey.model.cluster.root_rotation` and its ADR.
+"""Decides the steps of a rotation of the root certificate. See `covey.model.cluster.root_rotation`.
 
 One rule keeps every node connected: each certificate that a node has is by a root that all nodes trust. So a root signs
 only after all nodes have reported that they trust it, and is dropped only after all have reported another certificate.
@@ -7,6 +7,10 @@ Every change of what nodes must trust gets a new random `step`, so that no earli
 Hosts can join during a rotation, with the tokens of that time; client certificates are not issued during step 1. A backup
 restores the step of its time. If that is before step 2 and the nodes have since reached it, they may have to join again.
 Nodes keep their ids and keys, and the key of the managers' log stays too.
+
+Docker Swarm has the old root sign the new one instead. The roots of existing clusters have a path length of 0, so that
+would work only for new ones. Client certificates end with their root: they are listed by serial number, which a stolen
+root key could copy.
 """
 
 from random import Random

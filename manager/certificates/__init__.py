@@ -14,4 +14,16 @@ A host below a wildcard route has a copy of the certificate that the CA has issu
 * `problems.py`: causes and remedies. `status.py`: what users are told.
 
 Times are wall-clock times, because those of certificates are, and because they must outlast the leader.
+
+Why it is built this way:
+
+* The root for routes is not that of the nodes: people put it into browsers, and it signs whatever name a route has.
+* Each host has its own certificate, or one name that points elsewhere would hold up all others.
+* An order's key, its URL and its TXT records are committed before they are used, so any leader can go on or clean up.
+  lego, certbot and the `acme` package's own loop keep an order in one process.
+* Challenges are answered without state. Tokens for each order would have to wait for every node.
+* Keys travel in the agents' sessions. If agents fetched them, each renewal would cost a TLS connection for each node.
+* Zones are listed, never guessed, so Lexicon's providers are loaded by its private module `discovery`. RFC 2136 goes by
+  dnspython, because Lexicon's provider ignores the server's response code.
+* There is no default CA: a test could reach it by mistake, and its terms would be agreed to unnamed.
 """

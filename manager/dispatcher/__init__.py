@@ -39,4 +39,7 @@ Four rules hold:
 * A status is acknowledged only once it is committed.
 * A node has one session: a new one ends the one before it, unless another host still uses that.
 * Everything sent to agents carries a version (epoch, index), and each delta names the version it applies to.
+
+What an agent sends is checked and cut to size first: a bug here ends the process, and the next leader would get the
+same message. `tests/unit/dispatcher/test_faulty_agents.py` gives every field extreme values.
 """

@@ -4,6 +4,9 @@ Every message of an agent counts as a heartbeat, and moves the node's deadline. 
 down. If this manager itself stalled or lagged, it heard nobody meanwhile: it then moves all deadlines by that time.
 (Docker Swarm marks nodes down by mistake when a manager is under load.) And for as long as a new leader's nodes keep
 coming back, it waits for the others.
+
+From 50 nodes on, agents that have lost the leader spread their attempts to reconnect. A new leader then waits up to 12
+s, plus 10 s for every 1,000 nodes, after the last node has come back.
 """
 
 from collections.abc import Sequence

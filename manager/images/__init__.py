@@ -1,4 +1,4 @@
-"""The images that the cluster keeps: their names, and which nodes hold their blobs. Pure. See ADR 35.
+"""The images that the cluster keeps: their names, and which nodes hold their blobs. Pure.
 
 The store has a `ClusterImage` for each, and never its bytes. An image is *in use* while it has a name or a revision
 refers to it. One whose last name went to another image is *listed* for a day more, but is not in use: it is neither
@@ -21,4 +21,8 @@ Up to three nodes hold an image: managers first, then workers, and drained worke
   that somebody pulls to it.
 * A cluster that is restored from a file uses the blobs that holders still have, even if one joins as a new node. They
   delete those of images that were loaded after the backup.
+
+Why no registry: as a service it needs an image, a port, certificates and a volume that outlives a node, and on each
+node's loopback other users of the host could reach it. Nodes that fetched from each other would need a port, and
+workers would have to trust each other. Copies on every node would fill disks with images that most never run.
 """

@@ -86,4 +86,12 @@ What always holds:
 
 Where new things go: another kind of slot is a file next to `jobs`, and a line in
 `Orchestrator._reconcile`. Another reason to leave a node (priorities) goes next to `eviction`.
+
+The progress of a job is derived from its tasks, so nothing needs repair after a crash. Counters, as in Docker Swarm,
+would be smaller, but a second source of truth; without slots, the late success of a lost task would count twice. The
+price is that completed tasks stay until the job is removed or run again: 100,000 of them take 100 MB.
+
+Dependents are not restarted by a forced update: its revision would become the target of the next rollback, and start
+canaries. Nor does the command restart them, because another one may start the service days later. Restarting the whole
+stack would interrupt services that never talk to the database.
 """

@@ -7,6 +7,10 @@
 
 A slot counts against a rollout's parallelism until its old task has lingered, and the last task that serves waits for
 the slots that are being updated. So whenever a proxy polls, it finds tasks, and they stay until it polls again.
+
+Agents know nothing of this: a wait of theirs would have to survive their restarts. A new desired state would be unknown
+to Docker's clients. The gateway cannot report that a proxy has polled, as it cannot tell proxies from other clients.
+Showing the virtual address as the task's would cost proxies their sticky sessions and health checks.
 """
 
 from collections.abc import Iterator, Sequence

@@ -9,6 +9,10 @@ But the old one is only told to stop once that has a node. So if its own node re
 untouched, and the new task is deleted; unless the node has booted meanwhile.
 
 `Task.silence` stores both answers. Tasks that have not started are stopped at once (`eviction`).
+
+A node that is silent for seconds has more often lost its link than its power, and a desired state never goes back. The
+node of a task's data is stored in its binding. A slot's last task is deleted by scaling, the agent that matters does
+not answer, and an added constraint would change what people wrote.
 """
 
 from collections.abc import Callable

@@ -6,7 +6,8 @@
         ready = raft.ready()                      # do what it says, in the order of its docstring
         raft.advance()
 
-`docs/explanation/replication.md` explains what Raft guarantees, and how.
+docs/explanation/architecture.md#how-managers-agree says what Raft guarantees. `tests/scenarios/raft_*.txt` show its
+messages.
 
 The core. It decides everything, and each idea has a file:
 

@@ -3,6 +3,11 @@
 Heartbeats wait for no disk, so only the link to a peer decides how long that peer may be silent. Votes and entries are
 written before they are answered, so elections, transfers and requests also get the time that the disks need.
 These times decide when a member gives up, and never what it may do: safety does not depend on them (section 5.6).
+
+Settings were rejected: people find them after the outage, and one value must then serve the worst link on its worst
+day. Longer fixed timeouts would make every cluster on a LAN pay at each failover. A round trip includes the time that
+both processes take, so overloaded managers become more patient too. A leader that has waited 2.5 s for its disk hands
+over only to a manager whose disk is eight times as fast.
 """
 
 from collections import deque

@@ -1,8 +1,7 @@
 """The releases of stacks: what each deploy has changed, how that ended, and what a rollback restores. Pure.
 
 A deploy or a rollback of a stack stores a `Release` in its own transaction. The leader stores the outcome of each
-service that it changed in the transaction that ends that rollout, so no later state can alter it (ADR "Releases are
-stored").
+service that it changed in the transaction that ends that rollout, so no later state can alter it.
 
 * `stacks`: finds the services and the history of a stack.
 * `records`: stores deploys, rollbacks and changes of images. `changed_settings` names what they have changed.
@@ -22,4 +21,9 @@ What always holds:
 * An outcome is stored once. Only a further part of the same deploy reopens a release.
 * No automatic rollback takes a service from files on which it has served.
 * Timers are not stored. A new leader restarts them.
+
+Outcomes are stored because they cannot be worked out later from the surviving tasks. The leader judges, because a
+command may be detached or interrupted. One object for each stack would conflict with every deploy. A release names
+revisions, because whole specs would have to keep their secrets and images too; so an old release may be listed but not
+restorable. Changes of images outside deploys are no releases, as Docker's client updates one service at a time.
 """

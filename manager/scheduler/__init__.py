@@ -40,4 +40,11 @@ What always holds:
 Where new things go: devices are filters, with what they reserve in `demand` and
 `node_set`. Priorities decide in which order `Scheduler.plan` takes the
 groups; which tasks they may preempt is for `manager.orchestrator.eviction`. Rebalancing is the orchestrator's.
+
+For a new filter: a node is reported under the first filter that excludes it, so permanent properties come before
+temporary ones. `prepare` returns what a group requires, or None if the filter does not concern it; the answers of
+`capacity` are kept for equal requirements until a node changes. If a filter reads a node's description, check that
+`for_planners` in `covey/model/nodes/conditions.py` keeps that field. Release a reservation when its task ends;
+`tests/properties/test_planner_convergence.py` finds those that are not. A rule that must hold whatever the planners do
+belongs in `manager/leader/invariants.py`.
 """

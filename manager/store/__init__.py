@@ -41,4 +41,13 @@ Until an upgraded cluster has stored its volumes and bindings, readers get deriv
 
 `lookup` finds the object that an id or a name means. `log/` has the interface of the log, and its implementations. In
 this package only `store` waits; it decides nothing.
+
+A new index is a constant in `view`, and a line in `KEYS` for each kind of object. A new kind of object needs:
+
+1. a struct with `id` and `meta` in `covey/model/objects.py`, listed in `KINDS` and `Object`, and its message;
+2. the next number in `TAGS` of `kinds`, which never changes, and its indexes in `KEYS`;
+3. its level in `KINDS_SINCE` of `covey/feature_level.py`;
+4. something that deletes it when its owner is removed, and its rules in `manager/leader/invariants.py`;
+5. if agents need it: `assignments.py` and `dirty_set.py` in `manager/dispatcher`, and
+   `agent/tasks/assignment_cache.py`.
 """

@@ -1,4 +1,16 @@
-"""What volumes allow while hosts run the last release, and how they look to programs that were written for it."""
+"""What volumes allow while hosts run the last release, and how they look to programs that were written for it.
+
+Until `volumes_migrated`, the store only shows the function's result, and a new leader cancels open moves. A leader of
+0.8.0 may return, so ids are not final, and no directory is marked. Bound tasks restart at their homes, and existing
+backups and standbys go on, and store their progress. New bindings and empty starts wait. Moves, switches, restores and
+`volume use` are refused, naming the managers to upgrade or `covey node demote`. Once all managers have level 9, the
+leader stores the result in batches, sets the flag, deletes the old records, and has all nodes report again. Without the
+flag, stored results are discarded. No worker holds that up.
+
+A task without `volume_ids` has its node's directories, and an agent that is told only a name mounts that name. An old
+agent confirms only unmarked volumes: `lost`, another `created_ns`, or the absence of one that is not `NEW` is a fault.
+It retires nothing, and operations that need its answer are refused until it is upgraded.
+"""
 
 from collections.abc import Iterable
 

@@ -2,6 +2,23 @@
 
 A test asks for a program with `tests.support.docker_api.real_programs.program`, and for a cluster with the fixture `dev`.
 Programs that work with single containers share a cluster of one node, the fixture `host`.
+
+`make clients` runs the programs themselves. It first runs `make client-programs`, which installs them into `build/`
+from PyPI, npm and, by `micromamba`, conda-forge.
+
+If you have them elsewhere, name their folders in `COVEY_CLIENTS`, separated by colons; then nothing is installed.
+`PATH` is searched last. A test whose program is missing fails. For Testcontainers, the first `python` in these folders
+must have it, and one of them must contain its `node_modules`.
+
+SeaweedFS is the S3 server of `test_lost_disks.py` and `test_lost_cluster.py`. `make campaign` skips these without it.
+
+`test_like_dockerd.py` compares Covey with dockerd. `COVEY_COMPARED_SEQUENCES` sets the number of random sequences, and
+`COVEY_E2E_SEED` repeats them.
+
+`test_builds.py` compares builds with BuildKit's, for the buildah of Debian 12, Debian 13 and conda-forge.
+
+`test_socket_io.py` is skipped without `node` and `npm`, and `test_migrate_swarm.py` if Docker's packages cannot be
+downloaded.
 """
 
 import os

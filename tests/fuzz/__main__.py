@@ -3,6 +3,13 @@
 python -m tests.fuzz NAME coverage SECONDS    fuzz it with atheris
 python -m tests.fuzz NAME growth SECONDS      repeat parts of its seeds and its corpus
 python -m tests.fuzz NAME replay FILE         give it one input
+
+`make fuzz` runs the first two for each target: coverage for `COVEY_FUZZ_SECONDS` (600), and growth for a fifth of that.
+`COVEY_E2E_SEED` sets the seed. A fault is an error by which the target does not refuse input, 30 s for one input, 1 GiB
+of memory, or over nine times the processor time for four times the size.
+
+Targets have no network, and write only to a small tmpfs and to `build/fuzz/NAME`. That folder has the corpus, from
+which the next run goes on, and the input of a fault. `make test` runs each target on its seeds, without atheris.
 """
 
 import faulthandler

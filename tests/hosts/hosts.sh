@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Debian 13 hosts with systemd, udev, networkd, resolved, sshd and apt, in namespaces of this machine's kernel. Run as root.
-# Their network has no way out. See docs/contributing/test-on-hosts.md.
+# Their network has no way out. See conftest.py.
 #
 #   hosts.sh up N...          boot host hN at 192.0.2.N, blank or as it was left; `reboot` and `poweroff` work in it
 #   hosts.sh on N CMD...      run a command in it, without ssh

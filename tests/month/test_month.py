@@ -1,4 +1,19 @@
-"""A month of a small team on hosts with systemd: the last release, an upgrade, and ordinary events in a random order."""
+"""A month of a small team on hosts with systemd: the last release, an upgrade, and ordinary events in a random order.
+
+This installs the last release on three hosts with Btrfs, and deploys the samples of the shop, the blog and etcd.
+Backups go to a fourth host by SFTP. It upgrades the cluster to your checkout, which a host builds, gives the shop
+standbys, and has Covey keep the address records by which the clients find the hosts. Then it plays the events of
+`tests/month/events.py` for 45 minutes, such as releases, patches and lost hosts. Clients write to all three
+applications during the upgrade and each event.
+
+After each event, every host must serve all applications, with no repair but what Covey advises. Every acknowledged row
+and upload must be there, unless it is newer than the backup or snapshot that Covey named. Requests may fail only if the
+event names their application as interrupted, or while etcd's leader hands over. A lost host may stall new connections
+for two minutes. Do not change the checkout during a run.
+
+Run nothing beside it: an agent that takes over 15 seconds to restart counts as down, and the upgrade then loses
+requests. `COVEY_MONTH_MINUTES=0` plays each event once.
+"""
 
 import os
 import time

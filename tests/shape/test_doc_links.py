@@ -76,8 +76,7 @@ def broken_in_code(name: str, text: str) -> Iterator[str]:
         if not any(page.is_file() and (not anchor or anchor in anchors(page.resolve())) for page in found):
             yield f"{name}: {path}{anchor and '#'}{anchor}"
     for number in re.findall(r"\bADR (\d+)", text):
-        in_index = any(each.startswith(f"{number}-") for each in anchors(ROOT / "docs/adr/index.md"))
-        if not in_index and not matches(ROOT / "docs/adr", f"{number:0>4}-*.md"):
+        if not any(each.startswith(f"{number}-") for each in anchors(ROOT / "docs/adr/index.md")):
             yield f"{name}: ADR {number}"
 
 
@@ -107,8 +106,7 @@ def test_a_wrong_page_in_code_is_found(text: str, is_wrong: bool) -> None:
 def test_every_page_is_in_the_index() -> None:
     index = ROOT / "docs" / "index.md"
     named = {(index.parent / path).resolve() for path, _ in LINK.findall(index.read_text()) if path}
-    decisions = ROOT / "docs" / "adr"
-    inside = {page for page in pages() if index.parent in page.parents and page.parent != decisions}
+    inside = {page for page in pages() if index.parent in page.parents}
     assert inside <= named | {index}, "list the page in docs/index.md"
 
 

@@ -2,6 +2,60 @@
 
 python -m tests.sim SEED [PROFILE] [--trace [SERVICE]]    # one run, optionally with its last events
 python -m tests.sim --many COUNT [FIRST] [PROFILE]        # many seeds, on all cores
+
+The profile decides what a run is about. Without one, the last digit of the seed chooses among those before `operator`.
+
+* `raft`, `elections`, `members`: managers and clients only: faults; leaders that crash soon after their election;
+  managers that are added and removed.
+* `slow`: managers on far and thin links, with syncs of up to 6 s. A healthy majority must end up with a leader that
+  stays (`stable_leader.py`). It takes every other seed of `raft`.
+* `cluster`: agents, services and planners too, while managers fail.
+* `rollout`: services are updated, rolled back, stopped and scaled, with images that crash or never become healthy,
+  while nodes lose power and return.
+* `drain`: nodes are drained, activated, paused and labelled, while links between managers and agents are cut.
+* `jobs`: jobs of both kinds run, fail and start again while leaders fail.
+* `secrets`: secrets are created, updated, revoked and removed while services use them, and leaders and nodes fail.
+* `data`: services with volumes are updated, scaled, removed and created again, while nodes fail, are cut off and
+  drained.
+* `automatic`: services scale themselves, try canaries, run on schedules and are rebalanced, while leaders and nodes
+  fail.
+* `networks`: services and their networks are removed and created again, while nodes are cut off and leaders fail.
+* `operator`, `files`, `copies`: see the packages `operations`, `files` and `copies`.
+* `releases`: the same operator only deploys, breaks, fixes and rolls back a stack, while leaders change every few
+  seconds.
+* `standbys`: clients write, and somebody switches to standbys, planned and after losses, while nodes, links and leaders
+  fail. The invariants are in `tests/sim/standbys/rows.py`.
+* `containers`: clients start, stop and prune single containers concurrently, and the cluster is restored.
+
+A plan is judged by the state that it has read, not by what was committed while it was in flight (`tests/sim/plans.py`).
+
+Except for the first two items, agents are the real state machines on a simulated host (`tests/sim/host.py`). The name of
+an image says how its container behaves. A host's volumes are in `tests/fakes/fake_volume_disk.py`;
+`tests/sim/agent_volumes.py` marks, stamps, scans and reports them by the product's rules. An error that begins with a
+number, such as `(3)`, names an invariant of volumes in `tests/sim/volume_invariants.py`.
+
+After a failure:
+
+1. Repeat it with the printed command, on the commit that failed.
+2. Read the error. The file that raises an `InvariantViolation` begins with its invariants. `NotLinearizable` means that
+   no single copy of the data could have given these answers. Other assertions are those of `raft_invariants.py` and
+   `manager/leader/invariants.py`. In `copies`, a letter such as `(a)` names an invariant of `copies/writes.py`; its
+   operator takes commands out of Covey's texts, so a new wording may need a change in `copies/texts.py`.
+3. Decide whether the simulation is wrong. `manager.py` must do what `manager/raft/loop/raft_loop.py` and
+   `manager/store/store.py` do, and `faults.py` must make no fault that no system survives.
+4. Find the moment by `--trace`, in which `$` marks commands, `!` events of hosts, and `reads:` advice.
+   `World.safety.applied` and `World.logs.known` have every entry. Stop shortly before `world.clock.now_ms` with
+   `world.clock.after(...)`.
+5. Simplify (`Faults.kinds`), write a test without the simulation, and fix the bug.
+6. Run a few thousand seeds: `COVEY_SIM_RUNS=5000 COVEY_SIM_FIRST=100000 make sim`.
+
+If the simulation has missed a bug, plant it in a `test_planted_*.py`. Each of those tests first tries the seed that
+last detected its bug. To refresh `known_seeds.json`:
+
+    COVEY_E2E_LONG=1 COVEY_SIM_SAVE_SEEDS=1 .venv/bin/python -m pytest tests/sim -k planted
+
+The simulation covers neither the asynchronous code around the Raft core, nor disks, sockets, certificates and
+forwarding.
 """
 
 import logging

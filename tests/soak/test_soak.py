@@ -2,6 +2,20 @@
 
 `shop` has what runs all the time, `work` and `events` what is done to it, and `rounds` their order. After each round,
 `readings` takes a sample, and `growth` judges them at the end.
+
+Run it after changes to streams, caches or what tasks leave behind. `COVEY_E2E_SEED` repeats the order of the steps.
+With `COVEY_SOAK_MINUTES` below 30, growth is not judged: memory that is still warming up would look like a leak.
+
+A lost request fails the soak, unless w2 was cut off or lost power in that phase of the round, or in the 30 s before it.
+
+A process that was restarted cannot be judged. So only the processes of the worker w2 and the manager of m3 may end
+during the run. The soak also fails on a step that fails, a traceback in a node's log, or a problem in the last audit.
+
+One leak is planted. `tests/soak/planted` makes the agent of m2 keep 4 MiB, a descriptor, a thread and a task for each
+`exec`, up to 1 GiB in an hour. The table shows these four as `GROWS`, and the soak fails if it does not find them.
+
+`build/soak` has the verdicts in `table.txt`, each round's readings in `samples.jsonl`, and the nodes' logs. Compare two
+samples to see what piles up. To find the step that causes it, leave only some entries in `WORK` of `work`.
 """
 
 import os

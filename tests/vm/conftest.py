@@ -1,4 +1,11 @@
-"""A virtual Debian with systemd for all tests of a run: see `vm.sh`. It is emulated, so everything takes its time."""
+"""A virtual Debian with systemd for all tests of a run: see `vm.sh`. It is emulated, so everything takes its time.
+
+Each run starts from a fresh disk, with the package of the checkout. To look around in the host:
+
+    tests/vm/vm.sh build && tests/vm/vm.sh up
+    tests/vm/vm.sh run 'apt-get install -y /root/dist/covey_*.deb && systemctl status coveyd'
+    tests/vm/vm.sh down
+"""
 
 import subprocess
 from collections.abc import Iterator

@@ -1,6 +1,9 @@
 """The package for arm64, in a Debian whose programs are emulated: see `arm64.sh`. The tests go in their order.
 
 That Debian has no systemd and no kernel of its own, so no container runs. It needs none of the other tests' hosts.
+
+With `VM_PACKAGES=dist` they take packages that are built already. They install `qemu-user-static`; on Linux 6.7 or
+newer, they register it only in their own namespace.
 """
 
 import os

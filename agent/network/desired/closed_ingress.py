@@ -6,6 +6,11 @@ them back onto the ingress network, past the rules here. Those also see what tas
 neighbours of the host route through it. What a node sends itself, such as the requests of routes, does not come here.
 
 The answer must pass the same node. It does by the return path; where there is none, the node masquerades.
+
+Rules in the task that is asked could not tell a forged frame from one of the mesh. Rules without state would let a task
+with a public UDP port send "answers" to any port. Conntrack on bridges is not in every kernel, and would track all
+bridges of the host. A `netdev` chain for each port would make nft refuse a saved ruleset at boot. Forbidding all
+traffic would stop the proxies that pick a task's ingress address, as they can in Swarm.
 """
 
 from collections.abc import Iterable

@@ -38,4 +38,10 @@ Rules:
   would, so a symbolic link in an image cannot lead the agent to files of the host.
 * Facts about the host (which runtime, which cgroup layout, which limits) are found out once (`host_info.py`). So the
   specification is a pure function.
+
+Why no daemon: on two shared cores, conmon with runc creates and starts a container in 49 ms, containerd in 85 ms, and
+Docker Engine in 207 ms. Docker Engine also refuses a network namespace by path, and podman's service loses OOM kills.
+The agent mounts the overlay itself (0.7 ms, against 25 ms with the tool), and starts a container by opening runc's
+`exec.fifo`, unless it has OCI hooks. Cgroups are made in the file system, also under systemd, unless `--cgroup-parent`
+names a slice.
 """

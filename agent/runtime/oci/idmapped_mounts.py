@@ -1,8 +1,11 @@
-"""Gives a container in a user namespace its files with the owners that they have on disk (ADR 67).
+"""Gives a container in a user namespace its files with the owners that they have on disk.
 
 The OCI runtime mounts them from inside the namespace, where the node's directories are closed to it. So they wait in a
 *staging directory*, a tmpfs that only the namespace's root can enter. It is unmounted once the container is created.
 All of this blocks: call it in a thread.
+
+Idmapped mounts by the OCI runtime need runc 1.2, and do not cover the root. A `chown` takes long, can be interrupted,
+and would change backups and the files of other services.
 """
 
 import ctypes

@@ -2,6 +2,10 @@
 
 A container *needs* words and the sources of its devices. A node *allows* the same words, and devices by patterns.
 Scheduler and agent ask the same function, so they agree; but the agent asks it with the node's own settings.
+
+The list is in the host's settings, because whoever may deploy could change a setting of the cluster or a label. That a
+node has a device says nothing about consent. The list is no defence against whoever controls a manager: bind mounts and
+`--cap-add` are open to all services.
 """
 
 import re

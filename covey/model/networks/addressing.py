@@ -2,6 +2,10 @@
 
 In a network with IPv4, the number is the IPv4 address. The IPv6 address is the base of the network's IPv6
 subnet plus the number. So such a subnet must leave at least 32 bits for it.
+
+Two independent families would mean two searches, two ways to run out, and endpoints with only one of their addresses.
+With SLAAC or DHCPv6, nodes would have to report addresses before names could be right. The number has 32 bits because
+the MAC address and the mesh's packet mark hold it.
 """
 
 import ipaddress

@@ -1,7 +1,11 @@
-"""Fixed addresses: a spec names the address of its task on a network (ADR 56). Pure.
+"""Fixed addresses: a spec names the address of its task on a network. Pure.
 
 Each task of such a spec has an endpoint with that address, but only one of them *holds* it. The others are on *standby*:
 they are in no table, and their interfaces lack the address. So a task is prepared while the one before it still runs.
+
+Without an endpoint until the old task has ended, the container could not be created before, and a wrong command would
+stop the service. A fixed virtual address would exist only inside other tasks, where a LAN cannot reach it. Nothing
+fences a silent node, so a short data wait can put an address on a LAN twice.
 """
 
 from collections.abc import Iterator

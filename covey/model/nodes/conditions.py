@@ -12,6 +12,10 @@ strings and carry their effect, so that managers and commands treat those of new
 | `EFFECT_UNREACHABLE` | whose running tasks get no requests either | none | are replaced, unless they have data there |
 
 An effect of a newer agent counts as `EFFECT_RANK_LAST`. A condition with a peer has no effect.
+
+A table of kinds and effects in the manager would be wrong for each kind that a newer agent adds. A full disk is found
+by writing to it: free space does not show quotas or I/O errors, and a threshold would stop a cluster that works with 3
+% free.
 """
 
 from collections.abc import Iterable, Sequence

@@ -1,4 +1,8 @@
-"""Whether a task serves. Planners, dry runs, the list of problems and backups all use this definition."""
+"""Whether a task serves. Planners, dry runs, the list of problems and backups all use this definition.
+
+Planners, plans, problems and backups all ask here. If each decided by itself, a drain could count tasks that no client
+reaches, and stop the last one that they do.
+"""
 
 from covey.model.nodes.conditions import is_unreachable
 from covey.model.objects import Node, Revision, Service, Task

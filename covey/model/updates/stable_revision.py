@@ -2,6 +2,9 @@
 
 The *current* revision is what was last asked for: updates, `inspect` and `stack diff` start from it. The *stable* one is
 how the service works: its tasks, ports, routes, names and number of replicas.
+
+A merged revision is a subclass of `Revision` for which the store has no table, so `Draft.put` refuses it. With a type
+of its own, most functions of the orchestrator would have to take either.
 """
 
 from functools import partial

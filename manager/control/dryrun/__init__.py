@@ -16,4 +16,8 @@ do.
 What always holds: nothing here can change the store, for a simulation has only copies. It is a forecast, and the report
 says so: real agents fail and take time, and other changes may come first. It is limited in passes and in time, and the
 report says if it was cut off.
+
+A second implementation for display would soon differ from the planners, the first pass alone covers only a few slots,
+and a client lacks what the managers know. The digest of a confirmed plan covers which services stop or change, their
+revisions and the risks; not times, task ids or chosen nodes.
 """

@@ -1,4 +1,4 @@
-"""Which protections a deploy keeps, and when it is refused (ADR "Protections end only on request"). Pure.
+"""Which protections a deploy keeps, and when it is refused (ADR 77). Pure.
 
 One that a service has stays while the files say the same of it as last time. Otherwise the files decide, but they end it
 only in words. In a deny list and in rate limits, they decide only on the entries that they have changed.

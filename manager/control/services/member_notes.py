@@ -1,4 +1,4 @@
-"""Warns of members of clustered software that start on their old data with new addresses (ADR 60). Pure."""
+"""Warns of members of clustered software that start on their old data with new addresses. Pure."""
 
 from covey.model.names import listed
 from covey.model.objects import Binding, Node, Task, Volume

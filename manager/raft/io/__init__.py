@@ -23,4 +23,15 @@ What makes it durable, and why each setting is there:
 After a crash the disk has every write that was acknowledged, and of those in flight the first few or none, each
 complete. An installed snapshot counts from the transaction that empties the log. Its file is durable before that, and
 gets its name after it, at the next start if need be.
+
+Why sqlite: it writes 2,800 encrypted entries of 1 KiB a second one at a time, and 80,000 a hundred at a time, on two
+shared cores. A preallocated file is up to 2.5 times as fast in large batches, but torn writes and recovery would be our
+work. lmdb and rocksdict are no better.
+
+Each entry is bound to its cluster, member, index, term and kind, which SQLCipher would not do. Disk encryption protects
+a host that is off, not a copied file. Each run and each snapshot derives its own key, so nonces can be counted; random
+ones would reach GCM's limit in days. The key has a file of its own, or it would be copied with the log. Indexes, terms,
+sizes and the managers' ids and addresses are not encrypted. Damage to the very last transaction cannot be told from a
+crash. A snapshot that is newer than the end of the log means that the log was lost, and is refused: a member that
+forgot its vote must return with another id.
 """

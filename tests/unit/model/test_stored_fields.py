@@ -28,7 +28,7 @@ def problems(released: Mapping[int, frozenset[str]], feature_level: int) -> list
         if first is not None and declared != first:
             found.append(f"{path} was released at level {first}, but declares {declared}")
         elif first is None and declared <= max(released):
-            found.append(f"{path} is new: declare level {max(released) + 1} (docs/contributing/new-table.md)")
+            found.append(f"{path} is new: declare level {max(released) + 1} (docs/contributing/index.md)")
         elif declared > feature_level:
             found.append(f"{path} has level {declared}: raise FEATURE_LEVEL in covey/feature_level.py")
     return found

@@ -29,6 +29,17 @@ etcd still has the log that it has read: it may have been restored or deleted (`
 
 All of the cluster's data is encrypted with a key that etcd never gets, and bound to the etcd key that it is stored at
 (`value_cipher`). Whoever can write to etcd can still destroy the log, or replace all of it by an earlier state.
+
+Why only a log: one key for each object would limit a transaction to 128 objects, and be a second store to test. One
+transaction is in flight at a time, because etcd does not keep the order of several; batches give most of the speed (900
+commits of 1 KiB a second one at a time, and 6,800 a hundred at a time, on two busy cores). The connections are our own,
+because aetcd's client has no TLS and one endpoint.
+
+After a restore of etcd, its revisions and the log's indexes can repeat. So a manager compares the salt and nonce of the
+last entry that it has read; a hash in `head` would keep managers of an earlier release from writing. After a fork it
+exits, and reads the log anew. If etcd was emptied it keeps running, because its memory may be the only copy of the
+state. Endpoints are not in the cluster's state, which cannot be read when they are needed most, and are not taken from
+etcd's member list, which has no proxies or credentials.
 """
 
 from .io.etcd_log import EtcdLog as EtcdLog
