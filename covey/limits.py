@@ -2,6 +2,7 @@
 
 Each name ends with its unit. Tuning (sizes of batches, pauses between retries) stands beside the code that uses it.
 Where Docker Swarm has the same constant, its value is the default here unless a comment says why not.
+The manual shows those that docs/reference/shown_limits.txt names.
 """
 
 # --- names and sizes ---------------------------------------------------------------------------------
