@@ -26,29 +26,31 @@ OK, REFUSED, USAGE, UNREACHABLE, INTERRUPTED = 0, 1, 2, 3, 130
 _MORE = "More commands"  # the last heading, which also has the plugins
 _SECTIONS = {
     "Common commands": {
-        "service": LazyCommand("service.group", "Create, update, scale and inspect services."),
         "stack": LazyCommand("stack.group", "Deploy and manage stacks: apps described by Compose files."),
-        "compose": LazyCommand("compose.group", "Run the Compose project of this folder as a stack."),
-        "node": LazyCommand("node.group", "Add, list, drain and remove the hosts of the cluster."),
-        "build": LazyCommand(
-            "image.build", "Build an image from a Dockerfile, and load it into the cluster."
-        ),
-        "run": LazyCommand("container.run", "Run a command once, in a new container on any node."),
+        "service": LazyCommand("service.group", "Create, update, scale and inspect services."),
         "logs": LazyCommand(
             "container.one_off_logs", "Show the logs of a single container, a service or a task."
         ),
         "exec": LazyCommand("container.sessions", "Run a command in the container of a task."),
-        "info": LazyCommand(
-            "host.membership", "Show the state of this node, and an overview of the cluster."
+        "run": LazyCommand("container.run", "Run a command once, in a new container on any node."),
+        "stats": LazyCommand(
+            "container.stats", "Show the CPU, memory, network and disk use of running tasks."
+        ),
+        "build": LazyCommand(
+            "image.build", "Build an image from a Dockerfile, and load it into the cluster."
+        ),
+        "secret": LazyCommand("secrets_and_configs", "Manage secrets, which services see as files."),
+        "route": LazyCommand("route.group", "Show the HTTPS routes to services, and manage certificates."),
+        "backup": LazyCommand("backup", "Manage the scheduled backups of volumes and databases."),
+        "node": LazyCommand("node.group", "Add, list, drain and remove the hosts of the cluster."),
+        "cluster": LazyCommand(
+            "cluster.group", "Check, configure, upgrade, back up and restore the cluster."
         ),
     },
     "Networks, data and images": {
-        "route": LazyCommand("route.group", "Show the HTTPS routes to services, and manage certificates."),
         "network": LazyCommand("network", "Manage networks."),
         "volume": LazyCommand("volume.group", "Manage volumes."),
         "trash": LazyCommand("trash", "Restore removed volumes and files of containers."),
-        "backup": LazyCommand("backup", "Manage the scheduled backups of volumes and databases."),
-        "secret": LazyCommand("secrets_and_configs", "Manage secrets, which services see as files."),
         "config": LazyCommand("secrets_and_configs", "Manage configs, which services see as files."),
         "image": LazyCommand("image.group", "Manage the images in the cluster and on its nodes."),
         "login": LazyCommand("image.registry_logins", "Log the whole cluster in to a registry."),
@@ -59,19 +61,16 @@ _SECTIONS = {
         "join": LazyCommand("host.membership", "Join this host to a cluster."),
         "join-token": LazyCommand("host.membership", "Show the token that lets a host join the cluster."),
         "leave": LazyCommand("host.membership", "Remove this host from its cluster, and stop its tasks."),
-        "cluster": LazyCommand(
-            "cluster.group", "Check, configure, upgrade, back up and restore the cluster."
-        ),
         "system": LazyCommand("system.group", "Check for problems, free disk space, and set up hosts."),
         "migrate": LazyCommand("migrate", "Move services and data from a Docker Swarm into this cluster."),
         "unlock": LazyCommand("host.autolock", "Unlock this manager after a restart."),
         "unlock-key": LazyCommand("host.autolock", "Show the key that unlocks managers after a restart."),
     },
     "Inspect and debug": {
-        "events": LazyCommand("events", "Stream the events of the cluster."),
-        "stats": LazyCommand(
-            "container.stats", "Show the CPU, memory, network and disk use of running tasks."
+        "info": LazyCommand(
+            "host.membership", "Show the state of this node, and an overview of the cluster."
         ),
+        "events": LazyCommand("events", "Stream the events of the cluster."),
         "inspect": LazyCommand("inspect_anything", "Show the details of objects of any kind as JSON."),
         "top": LazyCommand("container.sessions", "List the processes in a container."),
         "attach": LazyCommand("container.sessions", "Attach to the output of a running container."),
@@ -95,6 +94,7 @@ _SECTIONS = {
         "container": LazyCommand("container.one_offs", "Manage single containers, like `docker container`."),
     },
     _MORE: {
+        "compose": LazyCommand("compose.group", "Run the Compose project of this folder as a stack."),
         "completion": LazyCommand("completion", "Print the script for Tab completion in bash, zsh or fish."),
         "version": LazyCommand("host.membership", "Show the versions of this command and of coveyd."),
     },
@@ -160,9 +160,11 @@ def _host(ctx: click.Context, param: click.Parameter, value: str) -> Host:
     cls=RootGroup,
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog=(
-        "`covey COMMAND --help` shows the options of a command, and examples.\n\n"
+        "`covey COMMAND --help` shows the options of a command, and examples. Where it lists --plan or "
+        "--dry-run, both work.\n\n"
         "\b\nExit codes: 0 success; 1 refused or failed; 2 wrong usage;\n"
-        "3 cannot connect to coveyd or a manager; 130 interrupted."
+        "3 cannot connect to coveyd or a manager; 130 interrupted.\n\n"
+        "\b\nExamples:\n  covey stack deploy -c compose.yaml shop\n  covey cluster status"
     ),
 )
 @click.option(

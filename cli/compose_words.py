@@ -56,8 +56,8 @@ _BY_NAMES = {
     "--wait-timeout": DockerFlag(
         "the wait has a built-in timeout; for a shorter one, use timeout SECONDS covey compose up -d"
     ),
-    "--dry-run": _switch(
-        "only covey compose up has this option; covey compose ps shows what a command would act on"
+    "--dry-run --plan": _switch(
+        "only covey compose up and rollback have this option; covey compose ps shows what a command would act on"
     ),
     "--rmi": DockerFlag("images stay; remove them with covey image rm"),
     "--status --filter": DockerFlag("use covey stack ps --filter KEY=VALUE PROJECT"),

@@ -13,6 +13,7 @@ from .docker_words import COMMANDS_HERE, FLAGS, INSTEAD, OF_CONTAINERS
 from .help_layout import SectionedCommand, SectionedGroup
 
 _ALSO = {"list": "ls", "remove": "rm", "up": "deploy", "down": "rm"}
+_SAME_FLAG = {"--plan": "--dry-run", "--dry-run": "--plan"}
 _TRUTH = {"true": True, "1": True, "t": True, "false": False, "0": False, "f": False}
 
 
@@ -88,6 +89,8 @@ def with_own_names(arguments: Sequence[str]) -> list[str]:
 def normalized(command: click.Command, arguments: Sequence[str], group: str = "") -> list[str]:
     """Rewrite `--flag=true`, `-d=false` and `-p=80` for click. The arguments of the container do not change.
 
+    A command that has `--plan` or `--dry-run` takes both.
+
     Raises UsageError for a value other than true and false, and for flags of Docker that Covey does not have, unless
     they change nothing.
     """
@@ -104,6 +107,9 @@ def normalized(command: click.Command, arguments: Sequence[str], group: str = ""
         if word == "--" or (not word.startswith("-") and not anywhere):
             return [*written, word, *rest]
         name, equals, value = word.partition("=")
+        if name not in options and _SAME_FLAG.get(name) in options:
+            name = _SAME_FLAG[name]
+            word = name + equals + value
         option = options.get(name)
         if option is None and _is_ignored(group, name, value if equals else None, rest):
             continue

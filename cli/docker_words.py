@@ -63,8 +63,12 @@ INSTEAD = {
     "create": "use covey run, which creates a container and starts it, or covey service create",
     "restart": "use covey service restart, or for a single container covey stop and covey start",
     "kill": "use covey service stop, or for a single container covey stop -t 0",
+    "status": "use covey cluster status for the cluster's problems, or covey service ls for its services",
+    "deploy": "use covey stack deploy -c FILE STACK",
+    "why": "use covey service why SERVICE",
+    "node drain": "use covey node update --availability drain NODE",
 }
-"""Commands without a counterpart of the same meaning."""
+"""Commands without a counterpart of the same meaning, and those that people guess."""
 
 
 class DockerFlag(NamedTuple):

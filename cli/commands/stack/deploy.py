@@ -42,11 +42,11 @@ _with_registry_auth = click.option(
     cls=SectionedCommand,
     headings=option_headings.STACK_DEPLOY,
     epilog=example(
-        "covey stack deploy -c stack.yml shop",
+        "covey stack deploy -c compose.yaml shop",
         "covey stack deploy -c compose.yaml --build shop",
-        "covey stack deploy -c base.yml -c production.yml --prune shop",
-        "covey stack deploy -c stack.yml --allow host-network home",
-        "covey stack deploy --plan -c stack.yml shop",
+        "covey stack deploy -c compose.yaml -c production.yaml --prune shop",
+        "covey stack deploy -c compose.yaml --allow host-network home",
+        "covey stack deploy --plan -c compose.yaml shop",
     ),
 )
 @_name
@@ -112,7 +112,7 @@ def deploy(
     )
 
 
-@click.command(epilog=example("covey stack diff -c stack.yml shop"))
+@click.command(epilog=example("covey stack diff -c compose.yaml shop"))
 @_name
 @compose_files
 @_prune

@@ -23,7 +23,9 @@ compose_files = click.option(
 
 
 @click.command(
-    epilog=example("covey stack config -c stack.yml", "covey stack config -c base.yml -c production.yml")
+    epilog=example(
+        "covey stack config -c compose.yaml", "covey stack config -c compose.yaml -c production.yaml"
+    )
 )
 @compose_files
 def config(files: tuple[str, ...]) -> None:

@@ -52,7 +52,13 @@ _LAZY = {
 }
 
 
-@click.group(cls=LazyGroup, lazy=_LAZY)
+@click.group(
+    cls=LazyGroup,
+    lazy=_LAZY,
+    epilog=example(
+        "covey stack deploy -c compose.yaml shop", "covey stack ps shop", "covey stack rollback shop"
+    ),
+)
 def stack() -> None:
     """Manage stacks, which are made from stack files (Compose)."""
 

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from cli.app import OK, run_command
+from cli.app import OK, USAGE, run_command
 from cli.docker_words import INSTEAD
 from tests.support.commands.hints import check_covey_commands
 from tests.support.docker_api.docker_command import DOCKER_COMMANDS
@@ -25,3 +25,19 @@ def test_a_command_of_docker_works_or_has_its_own_hint(
 @pytest.mark.parametrize("name", INSTEAD)
 def test_hints_name_commands_and_flags_that_exist(name: str) -> None:
     check_covey_commands(INSTEAD[name])
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("status", "cluster status"),
+        ("deploy -c compose.yaml shop", "stack deploy"),
+        ("why web", "service why"),
+        ("node drain w1", "node update --availability drain"),
+    ],
+)
+def test_a_guessed_command_names_the_one_that_was_meant(
+    typed: str, meant: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert run_command(typed.split()) == USAGE
+    assert f"`: use covey {meant} " in capsys.readouterr().err

@@ -41,7 +41,13 @@ def test_each_command_is_listed_with_a_whole_sentence_on_one_line() -> None:
 def test_the_first_screen_has_the_common_commands() -> None:
     lines = help_of(covey).splitlines()
     assert next(line for line in lines if line.endswith(":")) == "Common commands:"
-    assert {"service", "stack", "node", "logs"} <= {line.split()[0] for line in lines[:24] if line}
+    start = lines.index("Common commands:") + 1
+    end = lines.index("", start)
+    names = [line.split()[0] for line in lines[start:end]]
+    assert len(names) == 12
+    assert end < 24
+    assert names[0] == "stack"
+    assert {"service", "logs", "node", "cluster", "backup"} <= set(names)
     assert max(map(len, lines)) <= 80
 
 
@@ -125,6 +131,11 @@ def test_every_command_has_examples_and_all_of_them_parse() -> None:
             except click.UsageError as error:
                 wrong.append(f"{shlex.join(words)}: {error.format_message()}")
     assert not wrong
+
+
+@pytest.mark.parametrize("path", ["covey", "covey stack", "covey stack deploy"])
+def test_the_first_example_is_a_deploy(path: str) -> None:
+    assert next(examples_of(COMMANDS[path]))[:2] == ["stack", "deploy"]
 
 
 @pytest.mark.parametrize("line", ["service make", "service ls --no", "service create -p x img", "node rm"])
