@@ -1,4 +1,11 @@
-"""Checks that the parts of a stack fit together, and refuses with a place what managers would refuse without one."""
+"""Checks that the parts of a stack fit together, and refuses with a place what managers would refuse without one.
+
+Here or by the readers of single keys, these are refused: `network_mode: none` beside `networks` or a route; `host`
+beside `networks` or a port with an address; an alias in `links` that would name two services; an entry of `extra_hosts`
+with a space in place of its colon; a second YAML document; a misspelt `!reset` or `!override`, or one on an entry of a
+list. `covey compose down` and `build` do not refuse such keys. If a service has an `image`, mistakes in its `build` are
+refused only by commands that build.
+"""
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping

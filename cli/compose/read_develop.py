@@ -1,6 +1,10 @@
 """Reads `develop`, which says what `covey compose watch` does when files change.
 
 No other command uses it. So the problems of this key are kept apart, in `Problems.of_watch`, and count only there.
+
+`rebuild` needs `build`. A missing `path` gives a warning, and is watched once it exists. A single file goes into a
+`target` that ends with `/`. `*.go` matches at the top of `path`, and `**/*.go` at any depth. `initial_sync` causes no
+restart, and runs no command.
 """
 
 from dataclasses import replace

@@ -1,4 +1,9 @@
-"""Counts how large a stack becomes. Whatever repeats a value adds it here, before it is copied."""
+"""Counts how large a stack becomes. Whatever repeats a value adds it here, before it is copied.
+
+An alias, `extends`, `include` and a variable count all that they stand for, at each use. An `env_file` counts its
+variables for each service, a range of ports five values for each port, a volume its name, labels and options for each
+mount, and the `file` of a secret or config its data.
+"""
 
 from collections.abc import Mapping
 

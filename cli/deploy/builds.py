@@ -1,4 +1,10 @@
-"""Builds the images of a stack's services, and pins the services to them."""
+"""Builds the images of a stack's services, and pins the services to them.
+
+`compose run` follows the rules of `compose up`. `--pull always` and `pull_policy: always` make both pull a name with a
+registry host although the cluster has it; `--build` overrides them. A service without `build` gets the image that
+another service builds, if it names that. If only one service is built, a base that is another service's image is built
+too, but not loaded. A base whose name has a registry host is then looked up like any other.
+"""
 
 import dataclasses
 import os

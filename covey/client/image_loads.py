@@ -1,4 +1,9 @@
-"""Loads archives of images into the cluster. Only the blobs that it lacks are sent."""
+"""Loads archives of images into the cluster. Only the blobs that it lacks are sent.
+
+Layers are sent as they are in the archive. So an image has the same digest whichever version of Docker saved it, but
+another one with compressed layers than without. If the receiving node fails or is full, another takes over. A load
+that is repeated within a minute of an interruption skips the layers that had arrived. A refused load changes no name.
+"""
 
 import asyncio
 from collections import Counter

@@ -17,6 +17,9 @@ What users see of such a *single container*:
 * While it has a named volume, `volume move`, `volume use` and `volume rm --force` are refused, even if it is stopped.
 * `cp` works while it is stopped, but tmpfs mounts are then empty and read-only. `start` fails while its node is down,
   drained or paused.
+* A created or exited one allows `start` and `rm`; a running, restarting or paused one `stop` and `docker kill`; a
+  running one also `pause`, and a paused one `unpause`. `rm --force` and `covey service rm` work in every state. A prune
+  skips one that was started meanwhile.
 * If it returns to a node, it gets the files that it left there.
 * After a restore of the cluster, its files go to the trash on nodes where the backup does not list it. So one that has
   changed nodes continues with its older files, and one that was removed comes back without files.

@@ -14,6 +14,11 @@ Only its labels say who made a volume, and only its node has them. So two cases 
   and on others they get an empty volume.
 * If a removed stack's volume is on another node and has no labels, as after some restores, `up` creates an empty one.
   It also does so if that node does not answer, and the managers have no record of a replica that wrote to the volume.
+
+Also refused for a project: using the old copy of a volume that was moved (if that is gone, it starts empty, with a
+warning); building `STACK-SERVICE` while that stack uses the image; and `down --rmi` of an image that a service uses.
+A stack cannot use a project's volume or network unless it is declared external, and `covey` neither removes nor moves
+a volume that a project's container mounts.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping

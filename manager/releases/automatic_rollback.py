@@ -1,4 +1,8 @@
-"""Lets a planner fail a release, and roll back that release alone, or updates by the same rules."""
+"""Lets a planner fail a release, and roll back that release alone, or updates by the same rules.
+
+`--rollback-on-failure` and its `--prune` are stored with the release, so they work without the command. A later release
+cancels both, and neither touches a service that was changed since.
+"""
 
 from collections.abc import Sequence
 from random import Random

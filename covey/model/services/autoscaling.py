@@ -9,7 +9,10 @@ The number of replicas of an autoscaled service is that in its current revision,
   deploy without that line resumes autoscaling.
 * `docker stack deploy` leaves a service at 0 only if the file has no `replicas`, because a number in the file cannot be
   told from a `docker service scale`.
-* While canaries wait for promotion, the settings of the old revision apply.
+* While canaries wait for promotion, the settings of the old revision apply. Their CPU use and connections are added
+  to the usage, so that the old tasks can take the whole load after a rollback.
+* For scaling up, a task that is starting or has no sample counts as idle. For scaling down, the first is left out, and
+  the second counts as using the target. So a busy start adds no replicas, and a missing sample only lessens a change.
 * For the default data wait, an autoscaled service counts as having `min` replicas.
 """
 
