@@ -1,4 +1,12 @@
-"""Gathers the texts of `covey system report` from the managers, the nodes and this host."""
+"""Gathers the texts of `covey system report` from the managers, the nodes and this host.
+
+* `summary.txt`: what looks wrong.
+* `cluster/*.txt`: the output of commands such as `info`, `node ls`, `service ps`, `service why` and `system audit`, and
+  the events of the last hour. `store.txt` says how much the managers store for each kind of object.
+* `cluster/services.json`: the settings of the services, without the values that may be secret.
+* `nodes/HOSTNAME-ID/`: the recent log and the metrics of each of the node's processes, a description of the host
+  (`host.txt`), and the node's settings (`node.json`).
+"""
 
 import io
 import re

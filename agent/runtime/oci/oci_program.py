@@ -6,6 +6,10 @@
 * A runtime needs seccomp, and crun on cgroup v2 also eBPF. One without `exec --cgroup` (runc before 1.1, crun before 1.4)
   is the last choice, because health checks need that option.
 * While containers exist, the program that created them stays preferred: another one cannot manage them.
+
+The ordinary tests run with hybrid cgroups and runc 1.1.5, and use stand-ins for the faulty releases of runc. `make hosts`
+tests runc and crun under systemd, on a cgroup v2 without controllers, and `make vm` tests them with limits and AppArmor.
+A node inside a user namespace is tested with `unshare`, not with LXC.
 """
 
 import re

@@ -11,6 +11,22 @@ class Finding(Part, frozen=True):
 
     `kind` is the type of thing (`address`, `rule`, `mount`), `place` is where it is (a namespace, a task, a
     path), and `words` describes the problem. `repaired`: it was repaired during this audit.
+
+    The kinds, and what is checked for each:
+
+    * `namespace`, `link`, `address`, `route`, `sysctl`: each network namespace is as its tasks and networks need it.
+    * `FDB`, `neighbour`, `VIP`, `rule`: the entries that lead to other nodes, virtual addresses, published ports and
+      the access to the outside match the network tables.
+    * `conntrack`: tracked connections lead to endpoints that exist.
+    * `network`: each network can be set up on this host.
+    * `DNS`: the node's server knows the names in the tables, and containers reach it.
+    * `container`, `mount`, `cgroup`, `exec`, `image`: the containers match the node's tasks and have their layers, and
+      nothing is left of tasks that are gone.
+    * `store`, `allocator`: no address, port, VNI or endpoint is used twice, or never freed.
+    * `table`, `task`: nodes have the current network tables, and the tasks that they have accepted.
+    * `path-blocked`, `path-mtu`, `tunnel-blocked`, `tunnel-mtu`: the conditions of nodes.
+
+    A difference counts only if it is still there a moment later, so changes in progress do not show.
     """
 
     kind: str = ""
