@@ -46,6 +46,7 @@ _SECTIONS = {
         "route": LazyCommand("route.group", "Show the HTTPS routes to services, and manage certificates."),
         "network": LazyCommand("network", "Manage networks."),
         "volume": LazyCommand("volume.group", "Manage volumes."),
+        "restore": LazyCommand("restore", "Bring back the data of a service, from any of its copies."),
         "trash": LazyCommand("trash", "Restore removed volumes and files of containers."),
         "backup": LazyCommand("backup", "Manage the scheduled backups of volumes and databases."),
         "secret": LazyCommand("secrets_and_configs", "Manage secrets, which services see as files."),

@@ -11,7 +11,7 @@ from covey.errors import FailedPrecondition
 from covey.model.database_files import SQLITE_HEADER, SQLITE_LOGS
 from covey.model.objects import Task
 
-_REMEDY = "choose another DEST, or use `covey backup restore`"
+_REMEDY = "choose another DEST, or use `covey restore`"
 
 
 def check_no_server_files(task: Task, path: str) -> None:

@@ -50,7 +50,9 @@ from manager.api.status.log_room import keeping_log_room
 from manager.api.status.status_server import StatusServer, status_client
 from manager.audit.cluster_audit_server import ClusterAuditServer
 from manager.backups.runner.backup_server import BackupServer
+from manager.backups.runner.node_files import NodeFiles
 from manager.backups.runner.series_server import SeriesServer
+from manager.backups.runner.service_restore_server import ServiceRestoreServer
 from manager.ca import AuthorityServer, join_token, rotate_token
 from manager.ca.own_certificate import OwnCertificate
 from manager.control.control_server import ControlServer
@@ -177,6 +179,8 @@ class _Manager:
             self._standbys.read_times,
         )
         self._switches = SwitchServer(store, self._standbys.leading_loop, self._backups.restore)
+        files = NodeFiles(self._node_calls.call_for_manager, self._node_calls.call_with_input)
+        self._restores = ServiceRestoreServer(store, self._backups.access, files, self._standbys, self._rng)
         self._address_records = RecordServer(store, self._node_calls.call_for_manager)
         self._encryption = EncryptionServer(store, self._node_calls.call_for_manager, self._rng)
         self._status = self._status_server()
@@ -239,6 +243,7 @@ class _Manager:
             *self._encryption.bindings(),
             *self._standbys.bindings(),
             *self._switches.bindings(),
+            *self._restores.bindings(),
         ]
         bindings += autoscaling_bindings(
             lambda id: self._planner.autoscaler.explain(id) if self._planner else ()
@@ -364,6 +369,7 @@ class _Manager:
                 parts.create_task(self._backups.make_backups(), name="backups")
                 parts.create_task(self._standbys.keep_standbys(), name="standbys")
                 parts.create_task(self._switches.run(), name="switches")
+                parts.create_task(self._restores.run(), name="restores")
                 issuing = IssuingLoop(self._store, dispatcher.has_all_applied_ingress)
                 parts.create_task(issuing.run(), name="certificates of routes")
                 parts.create_task(self._address_records.run(), name="address records")

@@ -64,7 +64,21 @@ class BackupOperations:
     def operations(self, of_volumes: Operations) -> Operations:
         """Return the operations `of_volumes` and those for backups. The `_PREEMPTING_CALLS` get priority over backups."""
         wrapped = {name: self._preempting(name, of_volumes[name]) for name in _PREEMPTING_CALLS}
-        return {**of_volumes, **wrapped, "save_backup": self.save, "load_backup": self.load}
+        own: Operations = {"save_backup": self.save, "load_backup": self.load, "check_backup": self.check}
+        listing = partial(self._list_settled, of_volumes["list_volumes"])
+        return {**of_volumes, **wrapped, **own, "list_volumes": listing}
+
+    async def _list_settled(
+        self, listing: Operation, call: ReceivedCall
+    ) -> AsyncGenerator[NodeCallResponse, None]:
+        """List volumes. A restore whose caller has gone may still exchange the files of one."""
+        request, poll = call.request.list_volumes, Poll(_POLL_S, limits.standby_stall_s)
+        while request.settled and self._needed[request.name]:
+            if not await poll.again():
+                raise Unavailable(f"another command still works on volume {request.name}; wait for that")
+        async with aclosing(listing(call)) as responses:
+            async for response in responses:
+                yield response
 
     def _preempting(self, kind: str, operation: Operation) -> Operation:
         """Wrap an operation, so that the volumes in its request are not backed up while it runs."""
@@ -150,6 +164,16 @@ class BackupOperations:
         async with aclosing(_read(request, DUMP_FILE)) as dump:
             loaded = await load_dump(self._node, call, self._volumes.with_room(dump))
         yield NodeCallResponse(loaded_dump=loaded)
+
+    async def check(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Read the beginning of a snapshot, or raise the error that its restore would begin with."""
+        request = call.request.check_backup
+        if request.is_tree and not request.only_empty:
+            await _restic(request).open_tree(request.snapshot_id)
+        else:
+            async with aclosing(_read(request, DUMP_FILE if request.only_empty else VOLUME_FILE)) as pieces:
+                await anext(pieces, b"")
+        yield NodeCallResponse()
 
     async def _wait_closed(self, task_id: str) -> None:
         """Wait until a task's container runs, and its network is closed. The call may have overtaken either."""

@@ -314,8 +314,9 @@ def restore(
 
     A task that waits for its node goes to the restored volumes. A database server accepts no connections until
     all of its dump is loaded. If a name matches several series, they are listed, and nothing is done.
-    Files that are replaced are set aside: `covey volume revert` brings them back. Once the service serves, those that
-    depend on it are restarted.
+    Files that are replaced are set aside. Once the service serves, those that depend on it are restarted.
+
+    `covey restore` does the same from any copy. It also stops and starts the service, and undoes a failure.
 
     cluster.images brings back the images of the cluster that no node holds any more.
     """

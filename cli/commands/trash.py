@@ -104,6 +104,8 @@ def restore(
 
     A named volume returns with its labels. If the volume exists, its current files go to the trash. A volume in use is
     refused. For a container, the volume gets the files that it had added or changed.
+
+    For the volume of a service, use `covey restore`, which also stops and starts it.
     """
     if into is not None and not is_volume_name(into):
         raise click.UsageError(

@@ -7,6 +7,7 @@ from covey.derived.recovery_plan import RecoveryPlan
 from covey.model.backup_coverage import CoveredData
 from covey.model.backups import SeriesEntry
 from covey.model.objects import BackupSeries
+from covey.model.service_restores import ServiceRestorePlan
 from covey.v1 import backups_pb2 as pb
 from covey.wire.channel import Channel
 from covey.wire.codec import from_message
@@ -17,6 +18,7 @@ from .retry import NOT_DONE, retry_unavailable
 
 BackupSteps = AsyncGenerator[pb.BackupProgress, None]
 """What the leader says while it works. The work ends when this is closed."""
+RestoreSteps = AsyncGenerator[ServiceRestorePlan | pb.BackupProgress, None]
 
 
 class BackupClient:
@@ -102,6 +104,12 @@ class BackupClient:
         async with aclosing(self._channel.stream(Calls.restore_backups, request)) as steps:
             async for step in steps:
                 yield step
+
+    async def restore_service(self, request: pb.RestoreServiceRequest) -> RestoreSteps:
+        """Yield the plan of `covey restore`, and then its progress. The leader undoes it if this is closed early."""
+        async with aclosing(self._channel.stream(Calls.restore_service, request)) as answers:
+            async for each in answers:
+                yield from_message(each.plan, ServiceRestorePlan) if each.HasField("plan") else each.progress
 
     async def plan_recovery(self, node: str, replace: Sequence[str] = (), service: str = "") -> RecoveryPlan:
         """Ask how the data of a lost node, or of one `service`, comes back. Those in `replace` may lose their files."""

@@ -36,7 +36,7 @@ from covey.model.volume_states import has_directory
 from covey.model.volumes import is_folder
 
 from .copy_ranking import BACKUP_KINDS, UNDER_WAY, CopyKind, KnownCopy, best_first, with_cover
-from .lost_data import recover_advice, volumes_of_slot, writing_slots
+from .lost_data import for_writer, recover_advice, volumes_of_slot, writing_slots
 from .related import related
 
 __all__ = [
@@ -97,6 +97,7 @@ class KnownCopies:
         self.view, self._standbys, self._now_ns = related(view), standbys or {}, now_ns
         self._lists, self._currents = dict[str, list[KnownCopy]](), dict[str, dict[str, Volume]]()
         self._owned = defaultdict[tuple[str, str], list[tuple[int, KnownCopy]]](list)  # by name and owner
+        self._writers = dict[str, Advice]()  # by volume: its service and slot
         self._histories = dict[str, dict[str, VolumeHistory]]()
 
     def of_volume(self, name: str) -> list[KnownCopy]:
@@ -111,7 +112,8 @@ class KnownCopies:
                 *map(self._spare, self._spares.get(name, ())),
                 *(self._backup(name, each) for each in self._series.get(name, ())),
             )
-            self._lists[name] = list(map(self._judged, with_cover(best_first(found), self._locate)))
+            ranked = with_cover(best_first(found), self._locate)
+            self._lists[name] = [self._for_its_slot(self._judged(each)) for each in ranked]
             for place, each in enumerate(self._lists[name]):
                 self._owned[name, each.owner_id].append((place, each))
         return list(self._lists[name])
@@ -227,6 +229,20 @@ class KnownCopies:
             Relation.LEFT: pin,
         }
         return replace(copy, has_own_writes=bool(lacks.get(self._relation(copy))))
+
+    def _for_its_slot(self, copy: KnownCopy) -> KnownCopy:
+        """Make the advice of a copy one of `covey restore`, if it is clear which slot it is for."""
+        current = self._current_for(copy.volume, copy.history_id)
+        if (
+            copy.advice is None
+            or copy.advice.kind in (AdviceKind.RECOVER, AdviceKind.MOVE)
+            or len(current) != 1
+        ):
+            return copy
+        if (volume := current[0]).id not in self._writers:
+            self._writers[volume.id] = for_writer(self.view, Advice(), volume)
+        writer = self._writers[volume.id]
+        return replace(copy, advice=replace(copy.advice, service=writer.service, slot=writer.slot))
 
     def twin_of(self, volume: Volume) -> Volume | None:
         """Find the directory of another node that has all that is known of a volume which is out of reach.

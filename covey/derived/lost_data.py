@@ -4,6 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from covey.model.binding_owners import is_of_node, owning_slot, services_of
 from covey.model.chosen_backups import best_backup_ns
 from covey.model.objects import Advice, BackupSeries, Binding, Cluster, Node, Service, Task, Volume
@@ -13,7 +15,7 @@ from covey.model.states import AdviceKind, NodeState, VolumeState
 from covey.model.stored_objects import StoredObjects
 from covey.model.updates.stable_revision import stable_revision
 from covey.model.volume_history import VolumeHistory
-from covey.model.volumes import has_members
+from covey.model.volumes import has_members, is_folder
 
 from .bindings import bound_mounts, counts_as_written, slots_of, written_mounts
 
@@ -151,10 +153,24 @@ def choice_after_restore(view: StoredObjects, name: str, node_id: str) -> Advice
     return Advice(AdviceKind.USE, volume=name, node_id=node_id, source=lost.pop() if len(homes) > 1 else "")
 
 
+def for_slot(view: StoredObjects, advice: Advice, service: Service, place: str) -> Advice:
+    """Make an advice one of `covey restore`. It names the slot only if the service has several."""
+    mode = stable_revision(view, service).spec.mode
+    has_several = place != "0" and (mode.replicas > 1 or place != "1")  # 0: any run of a job
+    return replace(advice, service=service.name, slot=place[:12] if has_several else "")
+
+
+def for_writer(view: StoredObjects, advice: Advice, volume: Volume) -> Advice:
+    """Make an advice about the copies of a volume one of `covey restore`, if a slot has that volume."""
+    slots = writing_slots(view, volume) if volume.id and not is_folder(volume.name) else ()
+    return for_slot(view, advice, slots[0][0], str(slots[0][1])) if slots else advice
+
+
 def recover_advice(view: StoredObjects, volume: Volume, service: str = "") -> Advice:
     """Return the recovery of a volume: that of its node or, while that is up, of a `service` that needs it."""
     if service and not is_lost_node(view, volume.home):
-        return Advice(AdviceKind.RECOVER, service)
+        exists = any(each.name == service and not each.pending_delete for each in view.all(Service))
+        return Advice(AdviceKind.RECOVER, service, volume="" if exists else volume.name)
     is_removed = view.get(Node, volume.home) is None
     return Advice(
         AdviceKind.RECOVER, node_id=volume.home_name if is_removed and volume.home_name else volume.home

@@ -42,7 +42,7 @@ from .bindings import (
 from .copy_advice import ways_back
 from .database_servers import Evidence, database_server
 from .doubts import likeliest_first, rivals
-from .lost_data import backups_of
+from .lost_data import backups_of, for_writer
 from .related import related
 from .wanted_volumes import WaitCause, Want, WantedVolumes, common_homes
 
@@ -340,7 +340,7 @@ def keeping_advice(waits: Waits, wait: WaitForData) -> Iterator[Advice]:
             if id != volume.home
         )
     if wait.cause not in (WaitCause.HOME, WaitCause.APART, WaitCause.MISSING, *ENDS_BY_ITSELF):
-        yield from (Advice(AdviceKind.USE, volume=e.name, node_id=e.home) for e in choices(waits, wait))
+        yield from _uses(waits, wait)
 
 
 def _moves(volume: Volume, others: Iterable[Volume]) -> Iterator[Advice]:
@@ -363,8 +363,12 @@ def choices(waits: Waits, wait: WaitForData) -> list[Volume]:
 
 def older_advice(waits: Waits, wait: WaitForData) -> list[Advice]:
     """Return the advice to accept the files of a volume that has gone back. Any other copy may be newer."""
-    found = choices(waits, wait) if wait.cause is WaitCause.MISSING else ()
-    return [Advice(AdviceKind.USE, volume=each.name, node_id=each.home) for each in found]
+    return _uses(waits, wait) if wait.cause is WaitCause.MISSING else []
+
+
+def _uses(waits: Waits, wait: WaitForData) -> list[Advice]:
+    found = (Advice(AdviceKind.USE, volume=each.name, node_id=each.home) for each in choices(waits, wait))
+    return [for_writer(waits.view, each, wait.volume) for each in found]
 
 
 def empty_advice(waits: Waits, wait: WaitForData) -> list[Advice]:

@@ -234,9 +234,9 @@ def unloaded_text(service: str) -> str:
     """Say that a service waits for a dump to be loaded, and what the user can do about it."""
     return (
         f"service {service} accepts no connections and is not backed up, because the restore of its dump is under way, "
-        "has failed, or is due since the cluster was restored. To load the dump, stop it and restore with --force; to "
-        "keep its current files, for example after "
-        f"`covey volume revert`, run `covey service start --empty {service}`, which deletes nothing"
+        "has failed, or is due since the cluster was restored. To load the dump: "
+        f"`covey restore {service}`; to keep its current files, run `covey service start --empty {service}`, which "
+        "deletes nothing"
     )
 
 

@@ -680,6 +680,73 @@ class Maintenance(Part, frozen=True):
     allow_from: tuple[str, ...] = ()
 
 
+class Advice(Part, frozen=True):
+    """Something that a person can do about a volume. `covey.wording.advice` words it, and explains the fields."""
+
+    kind: AdviceKind = AdviceKind.START_NODE
+    service: str = ""
+    slot: str = ""
+    volume: str = ""
+    node_id: str = ""
+    source: str = ""
+    to_node_id: str = ""
+    force: bool = False
+    stop: tuple[str, ...] = ()
+    options: str = ""
+
+
+class EarlierFiles(Part, frozen=True):
+    """What a volume had when a restore began. `generation` and `last_aside_id` are those of its directory at `home`.
+
+    `is_kept`: the node sets these files aside. `may_stay`: it had none, and is usable with the new ones alone.
+    If the new ones are an entry of that node's trash (`is_from_trash`), an undo puts them back, and may have to pin them
+    (`pins_copy`). `reverted_from` is the generation that it had when the node was asked for the earlier files.
+    """
+
+    volume_id: str = ""
+    name: str = ""
+    home: str = ""
+    generation: int = 0
+    last_aside_id: int = 0
+    is_written: bool = False
+    is_kept: bool = False
+    may_stay: bool = False
+    reverted_from: int = 0
+    pins_copy: bool = False
+    is_from_trash: bool = False
+
+
+class UnpackedFiles(Part, frozen=True):
+    """A directory that a restore makes on a node, and that goes to the trash unless the service gets it."""
+
+    node_id: str = ""
+    name: str = ""
+    is_pinned: bool = False
+
+
+class ServiceRestore(Part, frozen=True):
+    """What the leader needs to undo a `covey restore` of the slot at `place`, and once it `has_ended`, its outcome.
+
+    Its present part writes the `volumes` on the node `node_id`. `again` repeats it. `dumps_loaded` is the service's
+    count before. `was_closed`: an earlier restore had left the slot so. `has_overwritten`: its dump is being loaded
+    over data that is not set aside. Unless it `is_done`, `outcome` says what the service has instead.
+    """
+
+    id: str = ""
+    place: str = ""
+    node_id: str = ""
+    volumes: tuple[EarlierFiles, ...] = ()
+    unpacked: tuple[UnpackedFiles, ...] = ()
+    again: Advice | None = None
+    dumps_loaded: int = 0
+    was_stopped: bool = False
+    was_closed: bool = False
+    has_overwritten: bool = False
+    has_ended: bool = False
+    is_done: bool = False
+    outcome: str = ""
+
+
 class Service(Part, frozen=True):
     """A service. What was last asked for is in its current revision; during a `trial`, the stable one serves.
 
@@ -744,6 +811,7 @@ class Service(Part, frozen=True):
     """A restart for a dependency's older data waits for an obstacle to pass. It is for tasks from before this time."""
     stopped_for: Annotated[str, Option(since=9)] = ""
     """The id of the restore that has stopped it, and after which it starts again."""
+    restore: Annotated[ServiceRestore | None, Option(since=9)] = None
     newer_image: Annotated[NewerImage | None, Option(since=9)] = None
     maintenance: Annotated[Maintenance | None, Option(since=9)] = None
     """It is in no revision, so no deploy or rollback changes it."""
@@ -1140,25 +1208,11 @@ class Retirement(Part, frozen=True):
     is_permanent: Annotated[bool, Option(since=9)] = False
 
 
-class Advice(Part, frozen=True):
-    """Something that a person can do about a volume. `covey.wording.advice` words it, and explains the fields."""
-
-    kind: AdviceKind = AdviceKind.START_NODE
-    service: str = ""
-    slot: str = ""
-    volume: str = ""
-    node_id: str = ""
-    source: str = ""
-    to_node_id: str = ""
-    force: bool = False
-    stop: tuple[str, ...] = ()
-
-
 class VolumeOperation(Part, frozen=True):
     """What a volume is busy with. It puts files on the node `to_node_id`, which may be the home.
 
     A move is cancelled unless `renewals` keeps rising. Cancelling returns the volume to the state `before`. A person
-    has to `finish` or `undo` a restore that was interrupted.
+    has to `finish` or `undo` a restore that was interrupted, unless the leader can undo it (`ServiceRestore`).
     """
 
     id: str = ""

@@ -26,6 +26,8 @@ class PlannedMove(Part, frozen=True):
     leaves_node: bool = False
     equal_at_ns: int = 0
     marks: tuple[VolumeMark, ...] = ()
+    is_chosen: bool = False
+    """A person has named the standbys, so they are taken as they are even if the source is up."""
 
 
 def move_operation(volume: Volume) -> VolumeOperation | None:

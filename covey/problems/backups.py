@@ -119,7 +119,7 @@ def _gone_back(series: BackupSeries, since_ns: int) -> Iterator[ClusterProblem]:
     """Name the backups with data that the disk has lost, until a restore, or until the user removes the last of them."""
     if found := series.gone_back:
         name, service = f"{series.id}:{found.backup_id}", series.source.service
-        restore = advice_command(Advice(AdviceKind.RESTORE_BACKUP, source=f"--force {name}"), NodeNames(()))
+        restore = advice_command(Advice(AdviceKind.RESTORE_BACKUP, service, source=name), NodeNames(()))
         yield ClusterProblem(
             f"{ProblemKind.BACKUP_NEWER}:{name}",
             ProblemKind.BACKUP_NEWER,
@@ -127,7 +127,7 @@ def _gone_back(series: BackupSeries, since_ns: int) -> Iterator[ClusterProblem]:
             f"Backups of {source_text(series.source)} have data that its disk lacks",
             f"the server has gone back in time, as when it is started from an earlier image of its disk. {found.text}; "
             f"the last is {name}. They are kept until you remove them",
-            f"to get that data back, stop {service} and run: {restore}; to give it up: covey backup rm {name}",
+            f"to get that data back: {restore}; to give it up: covey backup rm {name}",
             began_at_ns=found.at_ns,
             service=service,
         )

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from covey.derived.doubts import likeliest_first, rivals
+from covey.derived.lost_data import for_writer
 from covey.model.images.image_copies import available_holders, copies_needed, shortage_words
 from covey.model.names import listed
 from covey.model.objects import Advice, Binding, Volume
@@ -69,7 +70,9 @@ def volumes_in_doubt(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             names = facts.copies.node_names
             sound = (e for e in likeliest_first(choices) if not (e.fault or e.home in facts.down))
             uses = [Advice(AdviceKind.USE, volume=name, node_id=each.home) for each in sound]
-            uses = uses or [Advice(AdviceKind.START_NODE, node_id=choices[-1].home)]
+            uses = [for_writer(facts.view, each, choices[0]) for each in uses] or [
+                Advice(AdviceKind.START_NODE, node_id=choices[-1].home)
+            ]
             text = (
                 f"volume {name} may be out of date since the cluster was restored: the backup has it on node "
                 f"{choices[0].home_name}, and files that may be newer are on node {names.shown(choices[-1].home)}; "

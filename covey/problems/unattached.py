@@ -36,6 +36,6 @@ def unattached_data(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 ProblemSeverity.ADVICE,
                 f"The backups {series.id} belong to no volume",
                 series.error,
-                "`covey backup ls` lists them, and `covey backup restore` can still restore them",
+                "`covey backup ls` lists them, and `covey restore SERVICE --from SERIES` can still restore them",
                 service=series.source.service,
             )

@@ -218,6 +218,66 @@ class RestoreBackupsRequest(_message.Message):
     no_keep: bool
     def __init__(self, names: _Optional[_Iterable[str]] = ..., node: _Optional[str] = ..., force: _Optional[bool] = ..., command: _Optional[str] = ..., into: _Optional[str] = ..., no_keep: _Optional[bool] = ...) -> None: ...
 
+class RestoreServiceRequest(_message.Message):
+    __slots__ = ("name", "copies", "node", "command", "into", "only_plan", "digest")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    COPIES_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    COMMAND_FIELD_NUMBER: _ClassVar[int]
+    INTO_FIELD_NUMBER: _ClassVar[int]
+    ONLY_PLAN_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    copies: _containers.RepeatedScalarFieldContainer[str]
+    node: str
+    command: str
+    into: str
+    only_plan: bool
+    digest: str
+    def __init__(self, name: _Optional[str] = ..., copies: _Optional[_Iterable[str]] = ..., node: _Optional[str] = ..., command: _Optional[str] = ..., into: _Optional[str] = ..., only_plan: _Optional[bool] = ..., digest: _Optional[str] = ...) -> None: ...
+
+class RestoreServiceResponse(_message.Message):
+    __slots__ = ("plan", "progress")
+    PLAN_FIELD_NUMBER: _ClassVar[int]
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    plan: ServiceRestorePlan
+    progress: BackupProgress
+    def __init__(self, plan: _Optional[_Union[ServiceRestorePlan, _Mapping]] = ..., progress: _Optional[_Union[BackupProgress, _Mapping]] = ...) -> None: ...
+
+class ServiceRestorePlan(_message.Message):
+    __slots__ = ("id", "service_id", "slot", "copies", "refusal", "steps", "warnings", "digest")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    SLOT_FIELD_NUMBER: _ClassVar[int]
+    COPIES_FIELD_NUMBER: _ClassVar[int]
+    REFUSAL_FIELD_NUMBER: _ClassVar[int]
+    STEPS_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    service_id: str
+    slot: str
+    copies: _containers.RepeatedCompositeFieldContainer[ListedCopy]
+    refusal: str
+    steps: _containers.RepeatedScalarFieldContainer[str]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    digest: str
+    def __init__(self, id: _Optional[str] = ..., service_id: _Optional[str] = ..., slot: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[ListedCopy, _Mapping]]] = ..., refusal: _Optional[str] = ..., steps: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., digest: _Optional[str] = ...) -> None: ...
+
+class ListedCopy(_message.Message):
+    __slots__ = ("name", "what", "volumes", "moment", "notes")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    WHAT_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    MOMENT_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    what: str
+    volumes: _containers.RepeatedScalarFieldContainer[str]
+    moment: str
+    notes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, name: _Optional[str] = ..., what: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., moment: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class PlanRecoveryRequest(_message.Message):
     __slots__ = ("node", "replace", "service")
     NODE_FIELD_NUMBER: _ClassVar[int]

@@ -547,7 +547,7 @@ class KnownCopy(_message.Message):
     def __init__(self, id: _Optional[str] = ..., volume: _Optional[str] = ..., kind: _Optional[str] = ..., place: _Optional[str] = ..., node_id: _Optional[str] = ..., at_ns: _Optional[int] = ..., before_ns: _Optional[int] = ..., obstacle: _Optional[str] = ..., command: _Optional[str] = ..., owner_id: _Optional[str] = ..., is_live: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ..., is_pinned: _Optional[bool] = ..., also_takes: _Optional[_Iterable[str]] = ..., advice: _Optional[_Union[_objects_pb2.Advice, _Mapping]] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ..., history_id: _Optional[str] = ..., epoch: _Optional[int] = ..., is_covered: _Optional[bool] = ..., has_own_writes: _Optional[bool] = ...) -> None: ...
 
 class PlannedMove(_message.Message):
-    __slots__ = ("id", "from_node_id", "to_node_id", "volumes", "service_ids", "standby_volumes", "leaves_node", "equal_at_ns", "marks")
+    __slots__ = ("id", "from_node_id", "to_node_id", "volumes", "service_ids", "standby_volumes", "leaves_node", "equal_at_ns", "marks", "is_chosen")
     ID_FIELD_NUMBER: _ClassVar[int]
     FROM_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     TO_NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -557,6 +557,7 @@ class PlannedMove(_message.Message):
     LEAVES_NODE_FIELD_NUMBER: _ClassVar[int]
     EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
     MARKS_FIELD_NUMBER: _ClassVar[int]
+    IS_CHOSEN_FIELD_NUMBER: _ClassVar[int]
     id: str
     from_node_id: str
     to_node_id: str
@@ -566,7 +567,8 @@ class PlannedMove(_message.Message):
     leaves_node: bool
     equal_at_ns: int
     marks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeMark]
-    def __init__(self, id: _Optional[str] = ..., from_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., service_ids: _Optional[_Iterable[str]] = ..., standby_volumes: _Optional[_Iterable[str]] = ..., leaves_node: _Optional[bool] = ..., equal_at_ns: _Optional[int] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ...) -> None: ...
+    is_chosen: bool
+    def __init__(self, id: _Optional[str] = ..., from_node_id: _Optional[str] = ..., to_node_id: _Optional[str] = ..., volumes: _Optional[_Iterable[str]] = ..., service_ids: _Optional[_Iterable[str]] = ..., standby_volumes: _Optional[_Iterable[str]] = ..., leaves_node: _Optional[bool] = ..., equal_at_ns: _Optional[int] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ..., is_chosen: _Optional[bool] = ...) -> None: ...
 
 class TransferStandbyRequest(_message.Message):
     __slots__ = ("move", "last")

@@ -546,7 +546,7 @@ class Hold(_message.Message):
     def __init__(self, dependencies: _Optional[_Iterable[_Union[ChangedDependency, _Mapping]]] = ..., first_revision: _Optional[int] = ..., serving_revision_id: _Optional[str] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files", "error_watch", "lost_data", "known_warnings", "rewind", "restart_round", "skipped_rollback", "loading_until_ns", "restart_owed_ns", "stopped_for", "maintenance", "newer_image")
+    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files", "error_watch", "lost_data", "known_warnings", "rewind", "restart_round", "skipped_rollback", "loading_until_ns", "restart_owed_ns", "stopped_for", "restore", "maintenance", "newer_image")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -584,6 +584,7 @@ class Service(_message.Message):
     LOADING_UNTIL_NS_FIELD_NUMBER: _ClassVar[int]
     RESTART_OWED_NS_FIELD_NUMBER: _ClassVar[int]
     STOPPED_FOR_FIELD_NUMBER: _ClassVar[int]
+    RESTORE_FIELD_NUMBER: _ClassVar[int]
     MAINTENANCE_FIELD_NUMBER: _ClassVar[int]
     NEWER_IMAGE_FIELD_NUMBER: _ClassVar[int]
     id: str
@@ -623,9 +624,76 @@ class Service(_message.Message):
     loading_until_ns: int
     restart_owed_ns: int
     stopped_for: str
+    restore: ServiceRestore
     maintenance: Maintenance
     newer_image: NewerImage
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ..., error_watch: _Optional[_Union[ErrorWatch, _Mapping]] = ..., lost_data: _Optional[_Iterable[_Union[LostData, _Mapping]]] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rewind: _Optional[_Union[DataRewind, _Mapping]] = ..., restart_round: _Optional[int] = ..., skipped_rollback: _Optional[_Union[SkippedRollback, _Mapping]] = ..., loading_until_ns: _Optional[int] = ..., restart_owed_ns: _Optional[int] = ..., stopped_for: _Optional[str] = ..., maintenance: _Optional[_Union[Maintenance, _Mapping]] = ..., newer_image: _Optional[_Union[NewerImage, _Mapping]] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ..., error_watch: _Optional[_Union[ErrorWatch, _Mapping]] = ..., lost_data: _Optional[_Iterable[_Union[LostData, _Mapping]]] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rewind: _Optional[_Union[DataRewind, _Mapping]] = ..., restart_round: _Optional[int] = ..., skipped_rollback: _Optional[_Union[SkippedRollback, _Mapping]] = ..., loading_until_ns: _Optional[int] = ..., restart_owed_ns: _Optional[int] = ..., stopped_for: _Optional[str] = ..., restore: _Optional[_Union[ServiceRestore, _Mapping]] = ..., maintenance: _Optional[_Union[Maintenance, _Mapping]] = ..., newer_image: _Optional[_Union[NewerImage, _Mapping]] = ...) -> None: ...
+
+class EarlierFiles(_message.Message):
+    __slots__ = ("volume_id", "name", "home", "generation", "last_aside_id", "is_written", "is_kept", "may_stay", "reverted_from", "pins_copy", "is_from_trash")
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    HOME_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    LAST_ASIDE_ID_FIELD_NUMBER: _ClassVar[int]
+    IS_WRITTEN_FIELD_NUMBER: _ClassVar[int]
+    IS_KEPT_FIELD_NUMBER: _ClassVar[int]
+    MAY_STAY_FIELD_NUMBER: _ClassVar[int]
+    REVERTED_FROM_FIELD_NUMBER: _ClassVar[int]
+    PINS_COPY_FIELD_NUMBER: _ClassVar[int]
+    IS_FROM_TRASH_FIELD_NUMBER: _ClassVar[int]
+    volume_id: str
+    name: str
+    home: str
+    generation: int
+    last_aside_id: int
+    is_written: bool
+    is_kept: bool
+    may_stay: bool
+    reverted_from: int
+    pins_copy: bool
+    is_from_trash: bool
+    def __init__(self, volume_id: _Optional[str] = ..., name: _Optional[str] = ..., home: _Optional[str] = ..., generation: _Optional[int] = ..., last_aside_id: _Optional[int] = ..., is_written: _Optional[bool] = ..., is_kept: _Optional[bool] = ..., may_stay: _Optional[bool] = ..., reverted_from: _Optional[int] = ..., pins_copy: _Optional[bool] = ..., is_from_trash: _Optional[bool] = ...) -> None: ...
+
+class UnpackedFiles(_message.Message):
+    __slots__ = ("node_id", "name", "is_pinned")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    IS_PINNED_FIELD_NUMBER: _ClassVar[int]
+    node_id: str
+    name: str
+    is_pinned: bool
+    def __init__(self, node_id: _Optional[str] = ..., name: _Optional[str] = ..., is_pinned: _Optional[bool] = ...) -> None: ...
+
+class ServiceRestore(_message.Message):
+    __slots__ = ("id", "place", "node_id", "volumes", "unpacked", "again", "dumps_loaded", "was_stopped", "was_closed", "has_overwritten", "has_ended", "is_done", "outcome")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    PLACE_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    UNPACKED_FIELD_NUMBER: _ClassVar[int]
+    AGAIN_FIELD_NUMBER: _ClassVar[int]
+    DUMPS_LOADED_FIELD_NUMBER: _ClassVar[int]
+    WAS_STOPPED_FIELD_NUMBER: _ClassVar[int]
+    WAS_CLOSED_FIELD_NUMBER: _ClassVar[int]
+    HAS_OVERWRITTEN_FIELD_NUMBER: _ClassVar[int]
+    HAS_ENDED_FIELD_NUMBER: _ClassVar[int]
+    IS_DONE_FIELD_NUMBER: _ClassVar[int]
+    OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    place: str
+    node_id: str
+    volumes: _containers.RepeatedCompositeFieldContainer[EarlierFiles]
+    unpacked: _containers.RepeatedCompositeFieldContainer[UnpackedFiles]
+    again: Advice
+    dumps_loaded: int
+    was_stopped: bool
+    was_closed: bool
+    has_overwritten: bool
+    has_ended: bool
+    is_done: bool
+    outcome: str
+    def __init__(self, id: _Optional[str] = ..., place: _Optional[str] = ..., node_id: _Optional[str] = ..., volumes: _Optional[_Iterable[_Union[EarlierFiles, _Mapping]]] = ..., unpacked: _Optional[_Iterable[_Union[UnpackedFiles, _Mapping]]] = ..., again: _Optional[_Union[Advice, _Mapping]] = ..., dumps_loaded: _Optional[int] = ..., was_stopped: _Optional[bool] = ..., was_closed: _Optional[bool] = ..., has_overwritten: _Optional[bool] = ..., has_ended: _Optional[bool] = ..., is_done: _Optional[bool] = ..., outcome: _Optional[str] = ...) -> None: ...
 
 class NewerImage(_message.Message):
     __slots__ = ("image", "instead_of", "digest", "found_at_ns")
@@ -1310,7 +1378,7 @@ class Retirement(_message.Message):
     def __init__(self, unsent_since_ns: _Optional[int] = ..., pinned_for: _Optional[str] = ..., is_permanent: _Optional[bool] = ...) -> None: ...
 
 class Advice(_message.Message):
-    __slots__ = ("kind", "service", "slot", "volume", "node_id", "source", "to_node_id", "force", "stop")
+    __slots__ = ("kind", "service", "slot", "volume", "node_id", "source", "to_node_id", "force", "stop", "options")
     KIND_FIELD_NUMBER: _ClassVar[int]
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     SLOT_FIELD_NUMBER: _ClassVar[int]
@@ -1320,6 +1388,7 @@ class Advice(_message.Message):
     TO_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
     STOP_FIELD_NUMBER: _ClassVar[int]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
     kind: _types_pb2.AdviceKind
     service: str
     slot: str
@@ -1329,7 +1398,8 @@ class Advice(_message.Message):
     to_node_id: str
     force: bool
     stop: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, kind: _Optional[_Union[_types_pb2.AdviceKind, str]] = ..., service: _Optional[str] = ..., slot: _Optional[str] = ..., volume: _Optional[str] = ..., node_id: _Optional[str] = ..., source: _Optional[str] = ..., to_node_id: _Optional[str] = ..., force: _Optional[bool] = ..., stop: _Optional[_Iterable[str]] = ...) -> None: ...
+    options: str
+    def __init__(self, kind: _Optional[_Union[_types_pb2.AdviceKind, str]] = ..., service: _Optional[str] = ..., slot: _Optional[str] = ..., volume: _Optional[str] = ..., node_id: _Optional[str] = ..., source: _Optional[str] = ..., to_node_id: _Optional[str] = ..., force: _Optional[bool] = ..., stop: _Optional[_Iterable[str]] = ..., options: _Optional[str] = ...) -> None: ...
 
 class VolumeOperation(_message.Message):
     __slots__ = ("id", "kind", "to_node_id", "renewals", "before", "finish", "undo")

@@ -253,6 +253,9 @@ class BackupsService:
     )
     run_backups = Unary(backups_pb2.RunBackupsRequest, backups_pb2.RunBackupsResponse, OPERATORS)
     restore_backups = ServerStream(backups_pb2.RestoreBackupsRequest, backups_pb2.BackupProgress, OPERATORS)
+    restore_service = ServerStream(
+        backups_pb2.RestoreServiceRequest, backups_pb2.RestoreServiceResponse, OPERATORS
+    )
     plan_recovery = ServerStream(backups_pb2.PlanRecoveryRequest, backups_pb2.PlanRecoveryResponse, OPERATORS)
     request_switches = Unary(
         backups_pb2.RequestSwitchesRequest, backups_pb2.RequestSwitchesResponse, OPERATORS

@@ -2,6 +2,7 @@
 
 from covey.derived.bindings import home_of
 from covey.derived.known_copies import KnownCopies
+from covey.derived.lost_data import for_writer
 from covey.derived.waits import WaitForData, Waits, empty_advice, keeping_advice, older_advice
 from covey.derived.wanted_volumes import WaitCause
 from covey.model.names import listed, node_name
@@ -149,7 +150,8 @@ class WaitTexts:
     def _if_down(self, task: Task, wait: WaitForData, node: Node) -> str:
         volume, names, name = wait.volume, self._known.node_names, node_name(node)
         if (twin := self._known.twin_of(volume)) is not None:
-            use = advice_text(Advice(AdviceKind.USE, volume=volume.name, node_id=twin.home), names)
+            advice = Advice(AdviceKind.USE, volume=volume.name, node_id=twin.home)
+            use = advice_text(for_writer(self._waits.view, advice, volume), names)
             return f"its latest files are on another node too, as after a host has joined again; {use}"
         start = f"upgrade {name}, whose release is too old" if is_refused(node) else f"start {name} again"
         lost = f"{start}, which loses nothing; if {name} is lost for good, "

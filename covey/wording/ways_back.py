@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from covey.derived.copy_advice import best_ways, newer_copies, survivors
 from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
-from covey.derived.lost_data import backups_of, is_member, recover_advice
+from covey.derived.lost_data import backups_of, for_writer, is_member, recover_advice
 from covey.model.backups import moment_text
 from covey.model.names import listed
 from covey.model.objects import Advice, Volume
@@ -103,7 +103,8 @@ def gone_back_words(known: KnownCopies, volume: Volume) -> tuple[str, str]:
         f"volume {volume.name} on node {names.shown(volume.home)} has older files than before, as after the return of "
         "an old disk; it gets no task, new standby or backup until you choose a copy"
     )
-    use = advice_command(Advice(AdviceKind.USE, volume=volume.name, node_id=volume.home), names)
+    advice = Advice(AdviceKind.USE, volume=volume.name, node_id=volume.home)
+    use = advice_command(for_writer(known.view, advice, volume), names)
     stay = f"keep its present files ({use})"
     if not (newer := ways_text(known, volume)):
         return cause, f"no other copy is known; mount the right disk if you have it, or {stay}"

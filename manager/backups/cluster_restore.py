@@ -28,6 +28,7 @@ def with_restored_backups(cluster: Cluster, objects: Sequence[Object]) -> list[O
             return replace(item, stamps=())
         if not isinstance(item, Service) or item.pending_delete:
             return item
+        item = replace(item, restore=None)  # the disks have gone on since, so nothing may be undone
         spec = with_schedule(cluster, stable_revision(revisions, item).spec)
         if spec.backup is None or not has_dump(spec) or saved_mounts(spec) or spec.mode.kind.job:
             return item

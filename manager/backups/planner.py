@@ -361,7 +361,7 @@ def _obstacle(view: View, item: BackupItem) -> str:
         return no_task
     if node is None or node.status.state is NodeState.DOWN:
         name = item.node_id if node is None else node_name(node)
-        return f"node {name} is down; start it, or restore the last backup: covey backup restore {service}"
+        return f"node {name} is down; start it, or restore the last backup: covey restore {service}"
     if unready := next((each for each in item.slot.volumes if each.state is not VolumeState.READY), None):
         state = "has an unfinished restore" if is_restoring(unready) else _UNREADY[unready.state]
         return f"volume {unready.name} {state}, so its backups wait; see `covey service why {service}`"

@@ -21,7 +21,7 @@ from covey.backups.selection import ChosenBackup
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import has_dump, time_text
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, Service, Volume
+from covey.model.objects import Node, Service, Volume, VolumeMark
 from covey.model.quantity import plural
 from covey.model.services.slot_key import is_global_place, slot_number
 from covey.model.specs import BackupPolicy, Mount, ServiceSpec
@@ -61,6 +61,8 @@ class RestoredVolume(NamedTuple):
     """Set if the dump is one of its files: `KIND:PATH`, as if the volume were mounted at `/`."""
     former_id: str = ""
     """The volume that the slot has at this mount, unless it stays with that on another node."""
+    parent: VolumeMark | None = None
+    """The mark of the files that it gets, if those are no backup."""
 
 
 class RestorePlan(NamedTuple):
@@ -93,6 +95,10 @@ class RestorePlan(NamedTuple):
     """For such a restore: the volumes and host paths that it may write to."""
     open_way: str = ""
     """How clients reach the slot even while it is unloaded; empty if they cannot."""
+    stops: bool = False
+    """Whether it stops the services that run on its volumes. One into another service always does."""
+    overwrites: bool = False
+    """Whether its dump is loaded over data that no node sets aside."""
 
     @property
     def chosen(self) -> list[ChosenBackup]:
@@ -114,7 +120,14 @@ class NodeHasData(FailedPrecondition):
 
 
 def plan_restore(
-    view: View, chosen: Sequence[ChosenBackup], node_text: str, command: str, *, force: bool, into: str = ""
+    view: View,
+    chosen: Sequence[ChosenBackup],
+    node_text: str,
+    command: str,
+    *,
+    force: bool,
+    into: str = "",
+    stops: bool = False,
 ) -> RestorePlan:
     """Plan the restore of what `choose_backups` has chosen, or refuse it. `into` names another service, or its slot."""
     source = chosen[0].series.source
@@ -154,6 +167,8 @@ def plan_restore(
         service=target.name,
         database="" if command or dump is None else spec.backup_database,
         ends_load=not dumped or any(each.is_dumped for each in volumes),
+        stops=stops,
+        overwrites=dump is not None and any(overwrite_warnings(spec, has_volumes=bool(dumped))),
     )
     if into:
         plan = _with_storage(plan, original, target, loads_outside=dump is not None and not dumped)
@@ -378,7 +393,7 @@ def check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
             node,
             f"{listed(running)} {plural(len(running), 'runs', 'run')} on the data that would be replaced on {there}; "
             f"stop {plural(len(running), 'it', 'them')} first "
-            f"(`covey service stop {' '.join(running)}`), then restore with --force",
+            f"(`covey service stop {' '.join(running)}`), then restore{'' if force else ' with --force'}",
         )
     if not force and (filled := [e.name for e in present if has_data(e) and e.retirement is None]):
         # The message must not advise `backup run`. That would make a new newest backup, and could make the one that
@@ -394,14 +409,14 @@ def check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
 
 def services_to_stop(view: View, plan: RestorePlan) -> list[Service]:
     """List the services that a restore stops while it writes their volumes, and then starts again."""
-    target = view.get(Service, plan.service_id) if plan.volumes else None
+    target = view.get(Service, plan.service_id) if plan.volumes and plan.original else None
     found = filter(None, (target, *_users(view, plan.node, {each.name for each in plan.volumes})))
     return list({e.id: e for e in found if _may_stop(view, plan, e) and not e.stopped}.values())
 
 
 def _may_stop(view: View, plan: RestorePlan, service: Service) -> bool:
-    """Only a restore into another service stops any, and never the original."""
-    return plan.original not in ("", service.name) and can_restart(view, service)
+    """A restore into another service never stops the original."""
+    return bool(plan.stops or plan.original) and plan.original != service.name and can_restart(view, service)
 
 
 def _users(view: View, node: Node, names: Collection[str]) -> Iterator[Service]:

@@ -184,6 +184,9 @@ def _forked(view: View, plan: RestorePlan, restored: RestoredVolume, volume: Vol
     taken = list(
         filter(None, (plan.dump if restored.is_dumped or not restored.chosen else None, restored.chosen))
     )
+    discards = not is_out_of_reach(view, was)
+    if not taken:
+        return records.forked(volume, was, Fork(parent=restored.parent, discards=discards))
     history, first = VolumeHistory(was), taken[0]
     ids = first.series.source.lineages
     named = [id for id in ids if (each := view.get(Volume, id)) and each.name == volume.name]
@@ -191,7 +194,7 @@ def _forked(view: View, plan: RestorePlan, restored: RestoredVolume, volume: Vol
     parent = next((each for each in first.backup.marks if each.id == id), history.unmarked(id))
     names = tuple(f"{each.series.name}:{each.backup.id}" for each in taken)
     how = Fork(parent=parent, parent_ns=first.backup.at_ns, backups=names)
-    return records.forked(volume, was, replace(how, discards=not is_out_of_reach(view, was)))
+    return records.forked(volume, was, replace(how, discards=discards))
 
 
 def _continue_series(draft: Draft, chosen: ChosenBackup) -> None:

@@ -258,7 +258,7 @@ def _empty_node(view: View, target: RestoreTarget, ready: Collection[Node], fill
             raise NoEmptyNode(
                 node,
                 f"{begin}, as each one that can run it has files in its volumes; node {node_name(node)} has an unused "
-                f"copy of {names}, which `--node {node_name(node)} --force` replaces",
+                f"copy of {names}, which `--node {node_name(node)}` replaces",
             )
     raise FailedPrecondition(
         f"{begin}, as other tasks have their data in its volumes on each one that can run it; add a node"

@@ -7,7 +7,7 @@ from covey.backups.rounds import rest_of_round
 from covey.backups.saved_paths import maybe_covered
 from covey.backups.selection import ChosenBackup
 from covey.derived.bindings import slots_of
-from covey.model.backups import Backup, SeriesEntry, source_text, time_text
+from covey.model.backups import Backup, SeriesEntry, slot_name, source_text, time_text
 from covey.model.names import listed
 from covey.model.networks import predefined
 from covey.model.objects import BackupSeries, Volume
@@ -89,10 +89,11 @@ def left_out_warnings(
     taken = {each.series.source.volume for each in chosen}
     rest = [e for e in rest_of_round(others, *chosen[0]) if e[0].source.volume not in taken]
     if rest:
-        names = " ".join(f"{series.name}:{backup.id}" for series, backup in (*chosen, *rest))
+        first = chosen[0].series.source
+        names = " ".join(f"--from {series.name}:{backup.id}" for series, backup in (*chosen, *rest))
         yield (
             f"this does not restore {listed([source_text(each.source) for each, _ in rest])}, so the data may be of "
-            f"different times; to restore all that was saved together: covey backup restore --force {options}{names}"
+            f"different times; to restore all that was saved together: covey restore {slot_name(first)} {options}{names}"
         )
     taken.update(each.source.volume for each, _ in rest)
     if "" in taken:  # the dump stands for the remaining volumes

@@ -222,7 +222,7 @@ def _global_backups(view: View, lost: LostNode) -> Iterator[RecoveryStep]:
         if series.source.place in lost.ids and series.good_id and not series.has_ended:
             text = (
                 "a global service has other data on each node; to give a new node this backup: "
-                f"covey backup restore --node NODE {series.id}"
+                f"covey restore {series.source.service} --from {series.id} --node NODE"
             )
             step = RecoveryStep(series.source.service, series.source.place, backup_at_ns=series.good_at_ns)
             yield replace(step, skipped=text, is_note=True)
@@ -304,7 +304,7 @@ class _Planner:
         try:
             step = self._with_backups(slot, step, series, saved)
         except Refused as error:
-            step = replace(step, skipped=f"`covey backup restore {slot.name}` is refused: {error}")
+            step = replace(step, skipped=f"its restore is refused: {error}")
         self._providers = dict.fromkeys((each.id for each in saved), step) | self._providers
         return step
 
@@ -313,7 +313,7 @@ class _Planner:
         later = later_backup(self._draft.base, slot.volumes, self._listed(slot))
         if later is None or slot.service.name in self._replaced:
             return ""
-        restore = self._command(Advice(AdviceKind.RESTORE_BACKUP, source=later.series.name))
+        restore = self._command(Advice(AdviceKind.RESTORE_BACKUP, slot.name, source=later.series.name))
         return (
             "it has got another volume since the cluster's state was saved, perhaps by an empty start; restore that "
             f"one's backup of {time_text(later.backup)} ({restore}); to go on with the backups of its earlier "
@@ -489,9 +489,8 @@ class _Planner:
 
 
 def _by_command(step: RecoveryStep) -> str:
-    stop = f"covey service stop {' '.join(step.stop)} && " if step.stop else ""
     replaces = f", replacing the data on node {step.node_name}" if step.force else ""
     return (
-        f"its dump needs the command that loads it from standard input{replaces}: {stop}covey backup restore "
-        f"{'--force ' if step.force else ''}--node {step.node_name} --command COMMAND {' '.join(step.backups)}"
+        f"its dump needs the command that loads it from standard input{replaces}: covey restore {step.slot} "
+        f"{' '.join(f'--from {each}' for each in step.backups)} --node {step.node_name} --command COMMAND"
     )

@@ -115,7 +115,7 @@ def _check_standbys(draft: Draft, node: Node, *, force: bool) -> None:
     if not force and (sources := last_standbys_on(draft, node.id)):
         raise FailedPrecondition(
             f"node {node_name(node)} has the standby of volume {sources[0].name}, which may be its last copy; first "
-            f"run `covey service recover {services_needing(draft, sources[0])[0]}`, or use --force to give it up"
+            f"run `covey restore {services_needing(draft, sources[0])[0]}`, or use --force to give it up"
         )
 
 

@@ -41,7 +41,7 @@ def other_major(old: Side, new: Side, mount: Mount, *, keeps_files: bool) -> Ris
     else:
         text = f"service {name}: PostgreSQL {gets} starts empty, without {files}"
     if old.service.stopped and not keeps_files:
-        text += f"; `covey backup restore --force {name}` loads its newest dump"
+        text += f"; `covey restore {name} --from backup` loads its newest dump"
     elif most_replicas(old.spec) > 1 or old.spec.mode.kind.everywhere:
         text += "; move the data by a dump"
     else:
@@ -77,7 +77,7 @@ def _steps(old: Side, new: Side, mount: Mount) -> Iterator[str]:
         f"covey service update --image {image} {removal}--mount-add source={volume},target={target} "
         f"--accept-risk {name}"
     )
-    yield f"covey backup restore --force {name}"
+    yield f"covey restore {name} --from backup"
     yield f"covey service start {name} {writers or 'WRITERS'}"
     if stack := stack_of(old.spec.labels):
         key = volume.removeprefix(f"{stack}_")

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Sequence
 
 from covey.derived.known_copies import KnownCopies
 from covey.errors import NotLeader
+from covey.model.assignments import ReportedVolume
 from covey.model.standbys import StandbyStatus
 from covey.model.volume_moves import PlannedMove
 from covey.v1 import assignments_pb2
@@ -65,6 +66,10 @@ class StandbyServer:
     async def read_times(self, moves: Sequence[PlannedMove]) -> dict[str, int]:
         """Return what `switches.read_times` does. For the leader."""
         return await read_times(self._store, self.leading_loop(), moves) if moves else {}
+
+    async def promote(self, move: PlannedMove) -> tuple[ReportedVolume, ...]:
+        """Do as `switches.promote`. For the leader."""
+        return await promote(self._store, self.leading_loop(), move)
 
     async def _list(
         self, request: pb.ListStandbysRequest, caller: Caller

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from covey.derived.bindings import home_of
 from covey.derived.doubts import rivals
 from covey.derived.known_copies import KnownCopies
+from covey.derived.lost_data import for_writer
 from covey.model.backups import unloaded_text
 from covey.model.binding_owners import owning_slot
 from covey.model.data_waits import awaits_data
@@ -55,7 +56,8 @@ def _doubts(view: View, known: KnownCopies, service: Service, bindings: Iterable
     volumes = filter(None, (view.get(Volume, each.volume_id) for each in bindings))
     for name in sorted({each.name for each in volumes if each.state is IN_DOUBT}):
         found = rivals(view.find(Volume, BY_VOLUME, name), view.find(Binding, BY_VOLUME, name))
-        if ways := [Advice(AdviceKind.USE, volume=name, node_id=e.home) for e in found if has_directory(e)]:
+        uses = (Advice(AdviceKind.USE, volume=name, node_id=e.home) for e in found if has_directory(e))
+        if ways := [for_writer(view, each, found[0]) for each in uses]:
             yield (
                 f"the next task of service {service.name} will wait: volume {name} may be out of date since the "
                 f"cluster was restored; hint: {hint_text(ways, known.node_names)}"

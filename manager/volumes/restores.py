@@ -1,7 +1,8 @@
 """Volumes that are busy with the restore of a backup (`manager.backups.restore_progress`).
 
 A node replaces one volume at a time. So a restore keeps all of them busy until it has written the last. If it is
-interrupted, they stay so, and no task starts on them until a person finishes the restore, or accepts what there is.
+interrupted, they stay so, and no task starts on them until the leader undoes it (`covey restore`), or a person finishes
+it, or accepts what there is.
 """
 
 from collections.abc import Sequence
@@ -16,7 +17,7 @@ from covey.model.objects import Advice, Binding, Node, Retirement, Service, Task
 from covey.model.states import AdviceKind, OperationKind, VolumeFault, VolumeState
 from covey.model.updates.stable_revision import stable_revision
 from covey.model.volumes import local_mounts, volume_name
-from covey.wording.advice import advice_command
+from covey.wording.advice import advice_command, undo_command
 from manager.store.draft import Draft
 from manager.store.view import BY_BOUND, BY_STATE, BY_VOLUME, View
 
@@ -56,12 +57,13 @@ def restoring_text(view: View, service: str, volumes: Sequence[Volume]) -> str:
     names, operations = NodeNames(view.all(Node)), [each.operation for each in volumes if each.operation]
     nodes = listed(sorted({names.shown(each.to_node_id) for each in operations}))
     finish = dict.fromkeys(advice_command(each.finish, names) for each in operations if each.finish)
-    undo = [advice_command(each.undo, names) for each in operations if each.undo]
+    undo = [each.undo for each in operations if each.undo]
     accept = advice_command(Advice(AdviceKind.START_EMPTY, service), names)
+    then = "" if all(each.service for each in undo) else f" && {accept}"
     return (
         f"service {service} cannot start on node {nodes}: the restore of its volumes is still running, or was "
         f"interrupted. To finish it: `{' && '.join(finish)}`. "
-        + (f"To undo it: `{' && '.join([*undo, accept])}`. " if undo else "")
+        + (f"To undo it: `{undo_command(undo, names)}{then}`. " if undo else "")
         + f"To accept the volumes as they are: `{accept}`, which deletes nothing"
     )
 

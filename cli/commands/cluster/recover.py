@@ -137,7 +137,7 @@ async def _fetch_state(destination: DestinationFile, name: str, file: IO[bytes],
     if not name and all(each.source != STATE for each in await catalog.series()):
         raise NotFound(
             f"no cluster has saved its state at {catalog.destination.shown}; create a new one and its services, name the "
-            "destination, and restore their data with `covey backup restore`"
+            "destination, and restore their data with `covey restore`"
         )
     names = [name or slot_name(STATE)]
     series, backup = choose_backups(await catalog.listed(names), names)[0]

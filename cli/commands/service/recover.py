@@ -38,6 +38,8 @@ def recover(host: Host, name: str, yes: bool, cancel: bool, planned: bool, no_re
     Once it serves, the services that depend on it are restarted; the exit code is also 1 if one does not come up.
 
     The managers carry out a switch to a standby, also after Ctrl-C. Run the command again to watch it.
+
+    `covey restore` does the same from any copy.
     """
     if cancel:
         cancel_recovery(host, planned, service=name)

@@ -247,6 +247,10 @@ class Restic:
         found = (await self.snapshots()).snapshots
         return any(each.is_tree for each in found if each.id.startswith(snapshot_id))
 
+    async def open_tree(self, snapshot_id: str) -> None:
+        """Read the top folder of a tree, to see that the key, the index and the snapshot are there."""
+        await self._run("ls", "--no-lock", snapshot_id, "/")
+
     async def restore_tree(self, snapshot_id: str, directory: str, only: Collection[str] = ()) -> None:
         """Make the files of a tree, or `only` some paths, in an empty directory. It gets the status of the top."""
         argv = ["restore", "--no-lock", "--quiet", "--target=/", snapshot_id]

@@ -7,8 +7,17 @@ Scheduled backups, which `manager.backups` plans:
 * `backup_loop`: runs the planner on the leader, and starts attempts and checks.
 * `attempts`: carries out one attempt to make a backup, or one check.
 * `restorer`: carries out a restore. `load_lease` stores that its dump is being loaded.
+* `refusals`: the risks of a restore of backups. `node_files`: the calls to nodes that restores share.
 * `restore_stops`: starts the services that a restore has stopped.
 * `destination_access`: lets only one attempt, check or command at a time change a series.
+
+`covey restore`, which brings back any copy, and is undone unless it succeeds:
+
+* `service_restore_server`: handles the RPC, and has the leader undo the restores that nobody carries out any more.
+* `slot_copies`: finds the slot, and lists its copies. `restore_choice` chooses among them, and
+  `service_restore_plan` makes parts of those.
+* `service_restorer`: checks that the copies open, and carries the parts out.
+* `restore_records`: what is stored of it (`ServiceRestore`). `restore_undo` goes back to the earlier files by that.
 
 The backup file has all of a cluster's desired state, and is written while the cluster runs:
 

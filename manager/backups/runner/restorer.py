@@ -8,12 +8,15 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from functools import partial
 
+from msgspec.structs import replace
+
 from covey import limits
 from covey.backups.databases import database_of
 from covey.backups.io.catalog import Catalog
 from covey.backups.selection import ChosenBackup
-from covey.client.volume_restores import not_kept_warnings, set_aside_notes
+from covey.client.volume_restores import not_kept_warnings
 from covey.client.volumes import NodeVolume, volume_from
+from covey.derived.lost_data import for_slot
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll
 from covey.model.backups import time_text
@@ -29,7 +32,7 @@ from covey.v1 import objects_pb2, volumes_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.volumes_pb2 import CreateVolume, ListVolumes
 from covey.wire.codec import from_message, to_message
-from covey.wording.advice import advice_command
+from covey.wording.advice import advice_command, undo_command
 from manager.backups.planner import record_restore_error
 from manager.backups.restore_plan import (
     RestoredVolume,
@@ -51,20 +54,25 @@ from manager.backups.restore_progress import (
     set_awaits_dump,
     task_of,
 )
-from manager.backups.restore_target import is_bound
+from manager.backups.restore_target import is_bound, target_at
 from manager.control.services.changes import start_service, stop_service
 from manager.dispatcher.call_node import CallNode, last_response
 from manager.store.draft import Draft
 from manager.store.store import Store
-from manager.volumes.mounts import mounted_volumes
+from manager.store.view import View
 from manager.volumes.records import at_place
 from manager.volumes.restores import is_restoring, restoring_text
 
+from .node_files import load_request, wait_until_unused
 from .restore_stops import start_after
 
 TASK_POLL_S = 0.2
 TAKEOVER_WAIT_S = 15.0  # for a waiting task to be assigned to the restored volumes
-STOP_WAIT_S = 60.0  # for tasks to stop, and for old volumes to go to the trash
+RETIRE_WAIT_S = 60.0  # for old volumes to go to the trash
+
+
+class StatementsFailed(FailedPrecondition):
+    """A dump is loaded but for some statements. Only a person can tell whether those matter."""
 
 
 class Restorer:
@@ -76,7 +84,7 @@ class Restorer:
     def __init__(
         self,
         store: Store,
-        catalog: Catalog,
+        catalog: Catalog | None,
         call_node: CallNode,
         plan: RestorePlan,
         *,
@@ -92,7 +100,7 @@ class Restorer:
         self._to_set_aside = {each.name for each in plan.volumes if keep} - self._failed_loads
         self._before = dict[str, NodeVolume]()  # the volumes as they were before
         self._keep = keep
-        self._undo = dict[str, str]()  # by volume: the command that brings back its earlier files
+        self._undo = dict[str, Advice]()  # by volume: what brings back its earlier files
         self._stopped = list[Service]()  # by this restore
         self._may_be_written = False  # some data may have been replaced
         self._is_placed = False  # the node has written the dump as a file of a volume
@@ -110,6 +118,18 @@ class Restorer:
         finally:
             await self._start_stopped()
 
+    def _undo_command(self) -> str:
+        return undo_command(list(self._undo.values()), NodeNames(self._store.all(Node)))
+
+    def _undo_notes(self) -> list[pb.BackupProgress]:
+        text = "the previous files are set aside in the trash; to get them back: "
+        return [pb.BackupProgress(note=text + self._undo_command())] if self._undo else []
+
+    def _note_complete(self, draft: Draft) -> None:
+        """Add to the transaction after which the slot may serve the restored data."""
+        if self._plan.dump is None and self._plan.service_id and self._plan.ends_load:
+            set_awaits_dump(draft, self._plan, False)  # the files replace what a failed load has left
+
     async def _start_stopped(self) -> None:
         if self._stopped:
             await self._store.update(partial(start_after, restore_ids=[self._plan.id]))
@@ -117,7 +137,6 @@ class Restorer:
 
     async def _restore_volumes(self) -> AsyncGenerator[pb.BackupProgress, None]:
         """Write the volumes, each all or nothing, and say what becomes of the slot."""
-        plan = self._plan
         for step in await self._prepare():
             yield step
         try:
@@ -125,23 +144,20 @@ class Restorer:
                 async for step in steps:
                     yield step
         except CoveyError as error:
-            if remedy := self._unfinished_remedy():
+            if remedy := await self._remedy(error):
                 raise FailedPrecondition(f"{error}\n{remedy}") from error
             raise
-        if plan.service_id and plan.ends_load:
-            # The files replace what the failed load of a dump has left.
-            await self._store.update(partial(set_awaits_dump, plan=plan, awaits=False))
         await self._start_stopped()
-        if (
-            service := self._store.get(Service, self._plan.service_id)
-        ) is not None and not service.pending_delete:
-            yield await self._outcome(service)
+        for step in filter(None, (*self._undo_notes(), await self._outcome())):
+            yield step
 
-    async def _outcome(self, service: Service) -> pb.BackupProgress:
+    async def _outcome(self) -> pb.BackupProgress | None:
         """Say whether the slot uses the restored volumes, or how to switch to them. Waits a while for its task."""
         plan = self._plan
+        if (service := self._store.get(Service, plan.service_id)) is None or service.pending_delete:
+            return None
         slot, poll = self._slot, Poll(TASK_POLL_S, TAKEOVER_WAIT_S)
-        switch = self._command(Advice(AdviceKind.USE, volume=plan.volumes[0].name, node_id=plan.node.id))
+        switch = self._command(self._of_slot(Advice(AdviceKind.USE, volume=plan.volumes[0].name)))
         if service.stopped:
             volume = at_place(self._store, plan.node.id, plan.volumes[0].name)
             is_its_own = volume is not None and is_bound(self._store, volume)
@@ -182,11 +198,12 @@ class Restorer:
             if not (was_closed or self._may_be_written):
                 await self._store.update(partial(set_awaits_dump, plan=plan, awaits=False))
                 raise
-            raise FailedPrecondition(
-                f"{error}\n{self._unfinished_remedy() or self._unloaded_remedy()}"
-            ) from error
+            if remedy := await self._remedy(error):
+                raise FailedPrecondition(f"{error}\n{remedy}") from error
+            raise
         await self._store.update(self._note_loaded)
-        yield pb.BackupProgress(result=f"{dump.series.name}:{dump.backup.id}")
+        for step in (pb.BackupProgress(result=f"{dump.series.name}:{dump.backup.id}"), *self._undo_notes()):
+            yield step
         yield pb.BackupProgress(note=f"the data is restored; waiting for {slot} to be ready")
         await self._wait_for_task(healthy=True)
 
@@ -194,6 +211,7 @@ class Restorer:
         note_loaded(draft, self._plan)
         if self._is_placed:
             start_service(draft, self._plan.service_id)
+        self._note_complete(draft)
 
     def _load_warnings(self) -> list[pb.BackupProgress]:
         """Say what can disturb a dump that a running task loads."""
@@ -230,7 +248,7 @@ class Restorer:
             shown = (
                 f"the first {len(loaded.failures)} " if loaded.failure_count > len(loaded.failures) else ""
             )
-            raise FailedPrecondition(
+            raise StatementsFailed(
                 f"{counted(loaded.failure_count, 'statement')} of the dump failed; see {shown}above for what is missing"
             )
         if plan.database and database_of(plan.database)[0].needs_restart and self._has_dumped_volumes():
@@ -244,32 +262,42 @@ class Restorer:
         clients = (
             f"still accepts connections {plan.open_way}" if plan.open_way else "accepts no connections now"
         )
-        stop, accept = f"covey service stop {plan.service}", f"covey service start --empty {self._target}"
-        back = " && ".join([stop, *self._undo.values(), accept])
         unkept = [each.name for each in plan.volumes if each.name not in self._undo]
         except_ = f" (none were kept of {listed(unkept)})" if unkept else ""
         return (
-            f"{self._slot} {clients}.\nTo accept the data as it is now: `{accept}`, which deletes nothing\n"
-            + (f"To go back to the earlier files{except_}: `{back}`\n" if self._undo else "")
-            + f"To try again: `{stop}`, then restore with --force"
+            f"{self._slot} {clients}.\nTo accept the data as it is now: `covey service start --empty {self._target}`, "
+            "which deletes nothing\n"
+            + (f"To go back to the earlier files{except_}: `{self._undo_command()}`\n" if self._undo else "")
+            + f"To try again: `{self._command(self._finish_advice())}`"
         )
 
-    def _unfinished_remedy(self) -> str:
-        """Say how to go on if only some volumes were written; empty otherwise."""
-        busy = busy_volumes(self._store, self._plan)
-        return restoring_text(self._store, self._plan.service, busy) if busy else ""
+    async def _remedy(self, error: CoveyError) -> str:
+        """Say how to go on after an error; empty if it has left nothing half done."""
+        if busy := busy_volumes(self._store, self._plan):
+            return restoring_text(self._store, self._plan.service, busy)
+        return self._unloaded_remedy() if self._plan.dump else ""
 
     def _finish_advice(self) -> Advice:
         """Say how to repeat this restore. The value of `--command` may have a password."""
         plan = self._plan
+        names = " ".join(f"{each.series.name}:{each.backup.id}" for each in plan.chosen)
         words = (
             "" if self._keep else "--no-keep",
             f"--into {self._target}" if plan.original else "",
             "--command COMMAND" if plan.dump and not plan.database else "",
-            *(f"{each.series.name}:{each.backup.id}" for each in plan.chosen),
         )
-        source = " ".join(filter(None, words))
-        return Advice(AdviceKind.RESTORE_BACKUP, node_id=plan.node.id, source=source, force=True)
+        options = " ".join(filter(None, words))
+        advice = Advice(AdviceKind.RESTORE_BACKUP, node_id=plan.node.id, force=True)
+        if not (plan.service_id and self._keep) or is_spare_copy(self._store, plan):
+            return replace(advice, source=f"{options} {names}".strip())
+        advice = self._of_slot(replace(advice, source=names, options=options))
+        return replace(advice, service=plan.original, slot="") if plan.original else advice
+
+    def _of_slot(self, advice: Advice) -> Advice:
+        """Make an advice one for the node of this restore, and for its slot if the service exists."""
+        plan, advice = self._plan, replace(advice, node_id=self._plan.node.id)
+        service = self._store.get(Service, plan.service_id)
+        return for_slot(self._store, advice, service, plan.place) if service else advice
 
     def _command(self, advice: Advice) -> str:
         return advice_command(advice, NodeNames(self._store.all(Node)))
@@ -311,7 +339,7 @@ class Restorer:
 
     async def _prepare(self) -> list[pb.BackupProgress]:
         """Read the volumes as they are, and return the warnings to show before any is written."""
-        plan, poll, warnings = self._plan, Poll(TASK_POLL_S, STOP_WAIT_S), list(self._plan.warnings)
+        plan, poll, warnings = self._plan, Poll(TASK_POLL_S, RETIRE_WAIT_S), list(self._plan.warnings)
         while retiring_volumes(self._store, plan) and await poll.again():
             pass
         if self._failed_loads:
@@ -359,17 +387,20 @@ class Restorer:
             begun, self._stopped = await store.update(partial(self._begin, now_ns=time.time_ns()))
             if names := sorted(each.name for each in self._stopped):
                 yield pb.BackupProgress(note=f"stopping {listed(names)} until the data is restored")
-            await self._wait_until_unused()
+            await wait_until_unused(store, plan.node, {each.name for each in plan.volumes})
             for volume, before in zip(plan.volumes, begun, strict=True):
                 yield self._announce(volume)
                 for step in await self._write(volume, before):
                     yield step
         finally:
-            # One volume is replaced all or nothing.
-            is_whole = not self._may_be_written or len(plan.volumes) == 1
-            if is_whole and not is_takeover and busy_volumes(store, plan):
-                end = partial(call_off_restore, plan=plan, now_ns=time.time_ns())
-                await store.update(partial(end, is_untouched=not self._may_be_written))
+            if not is_takeover and busy_volumes(store, plan):
+                await self._call_off()
+
+    async def _call_off(self) -> None:
+        """Release the volumes after a failure, unless only some are written. One is replaced all or nothing."""
+        if not self._may_be_written or len(self._plan.volumes) == 1:
+            end = partial(call_off_restore, plan=self._plan, now_ns=time.time_ns())
+            await self._store.update(partial(end, is_untouched=not self._may_be_written))
 
     def _begin(self, draft: Draft, now_ns: int) -> tuple[list[Volume], list[Service]]:
         """Make the volumes busy, and stop their services. A restore that is refused stops none."""
@@ -377,15 +408,6 @@ class Restorer:
         for each in running:
             stop_service(draft, each.id, restore_id=self._plan.id)
         return begin_restore(draft, self._plan, self._finish_advice(), now_ns, force=self._force), running
-
-    async def _wait_until_unused(self) -> None:
-        """Wait for tasks to release the volumes. If some still use one then, the node refuses it, and names them."""
-        names, poll = {each.name for each in self._plan.volumes}, Poll(TASK_POLL_S, STOP_WAIT_S)
-        while (
-            any(name in names for name, _ in mounted_volumes(self._store, self._plan.node))
-            and await poll.again()
-        ):
-            pass
 
     def _earlier_undo(self, volume: Volume) -> Advice | None:
         """Say how to bring back the files that an earlier, unsuccessful attempt has set aside."""
@@ -396,9 +418,8 @@ class Restorer:
         return ways[-1] if ways and volume.name in self._failed_loads else None
 
     def _from_trash(self, set_aside_id: str) -> Advice:
-        return Advice(
-            AdviceKind.RESTORE_TRASH, node_id=self._plan.node.id, source=entry_id(int(set_aside_id))
-        )
+        advice = self._of_slot(Advice(AdviceKind.RESTORE_TRASH, source=entry_id(int(set_aside_id))))
+        return replace(advice, service="", slot="") if is_spare_copy(self._store, self._plan) else advice
 
     async def _write(self, volume: RestoredVolume, before: Volume) -> list[pb.BackupProgress]:
         """Have the node restore or empty a volume, note that in the store, and return the progress to show."""
@@ -411,23 +432,24 @@ class Restorer:
                 f"volume {name} was removed from {self._there} during its restore; repeat that"
             )
         after = volume_from(directory, self._plan.node)
+        # A volume that did not exist had no files. Those of an earlier one of its name may still be in the trash.
+        earlier = {each.id for each in self._before.get(name, after).set_aside}
+        if undo is None and (aside := [each.id for each in after.set_aside if each.id not in earlier]):
+            undo = self._from_trash(aside[-1])
         if undo:
-            back = f"to get back the files from before the first attempt: {self._command(undo)}"
-            steps.append(pb.BackupProgress(note=back))
-        elif notes := set_aside_notes(self._before.get(name), after):
-            steps += [pb.BackupProgress(note=each) for each in notes]
-            undo = self._from_trash(after.set_aside[-1].id)
-        if undo:
-            self._undo[name] = self._command(undo)
+            self._undo[name] = undo
         written = WrittenVolume(
             volume, before, from_message(directory.mark, VolumeMark), after.created_at_ns, undo
         )
-        await self._store.update(
-            partial(note_written, plan=self._plan, written=written, now_ns=time.time_ns())
-        )
+        await self._store.update(partial(self._note_written, written=written, now_ns=time.time_ns()))
         if volume.chosen is not None:
             steps.append(pb.BackupProgress(result=f"{volume.chosen.series.name}:{volume.chosen.backup.id}"))
         return steps
+
+    def _note_written(self, draft: Draft, written: WrittenVolume, now_ns: int) -> None:
+        note_written(draft, self._plan, written, now_ns)
+        if self._plan.dump is None and written.volume.name == self._plan.volumes[-1].name:
+            self._note_complete(draft)
 
     async def _replace_files(self, volume: RestoredVolume, mark: VolumeMark) -> NodeCallResponse:
         node_id, mount = self._plan.node.id, volume.mount
@@ -455,14 +477,8 @@ class Restorer:
         return answer
 
     async def _load_request(self, chosen: ChosenBackup) -> pb.LoadBackup:
-        repository = await self._catalog.repository(chosen.series, chosen.backup.repository)
-        return pb.LoadBackup(
-            repository=to_message(repository, pb.Repository),
-            snapshot_id=chosen.backup.id,
-            detailed=True,  # agents of 0.8.0 still read it
-            bytes=chosen.backup.size_bytes,
-            is_tree=chosen.backup.is_tree,
-        )
+        assert self._catalog is not None, "a plan with backups has one"
+        return await load_request(self._catalog, chosen)
 
     async def _wait_for_task(self, *, healthy: bool) -> Task:
         """Wait until the slot's task has started or is `healthy`. It must be on the node of the restored volumes."""
@@ -479,6 +495,12 @@ class Restorer:
                 f"{slot} has started with its existing data on another node, so nothing was loaded"
             )
         return task
+
+
+def is_spare_copy(view: View, plan: RestorePlan) -> bool:
+    """Tell whether the slot of a plan stays with its own data, on another node."""
+    target = target_at(view, plan.service, view.get(Service, plan.service_id), plan.place)
+    return any(each.id != plan.node.id for each in target.nodes_in_use(view))
 
 
 def _warnings_of(answer: NodeCallResponse) -> list[pb.BackupProgress]:

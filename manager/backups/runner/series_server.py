@@ -45,19 +45,13 @@ from manager.backups.known_series import (
 from manager.backups.other_service import for_another_service, password_warnings
 from manager.backups.planner import record_removal, request_backups, request_cluster_backups
 from manager.backups.restore_plan import NodeHasData, plan_restore
-from manager.backups.restore_warnings import (
-    emptied_volume_risks,
-    left_out_warnings,
-    passed_over_warnings,
-    torn_database_risks,
-)
+from manager.backups.restore_warnings import left_out_warnings
 from manager.control.files.changes import check_unused, update_file
 from manager.control.lost_nodes import LostNode, find_lost_node, find_lost_service
 from manager.control.node_recovery import lost_switches, plan_recovery, unknown_series, wanted_series
 from manager.control.paging import split_pages
 from manager.control.volumes.switch_plan import awaits_retirement
 from manager.control.volumes.switch_records import with_ids
-from manager.data_check.check import check_change
 from manager.dispatcher.call_node import CallNode
 from manager.images.runner.image_server import ImageServer
 from manager.store.draft import Draft
@@ -70,7 +64,7 @@ from .cluster_series import ClusterSeries
 from .destination_access import DestinationAccess
 from .file_server import BackupFileServer
 from .load_lease import loading_dump
-from .refusals import checked_refusal
+from .refusals import checked_backups, checked_refusal
 from .restorer import Restorer
 
 _RETIRED_POLL_S, _RETIRED_WAIT_S = 0.1, 15.0  # for a node that has just returned to trash its old copy
@@ -91,7 +85,7 @@ class SeriesServer:
         self._store = store
         self._call_node = call_node
         self._rng = rng
-        self._access = DestinationAccess(store)
+        self.access = DestinationAccess(store)
         self._own = ClusterSeries(store, images)
         self._due = asyncio.Event()
 
@@ -107,13 +101,13 @@ class SeriesServer:
             bind(BackupsService.restore_backups, self._restore),
             bind(BackupsService.plan_recovery, self._plan_recovery),
             bind(BackupsService.remove_backups, self._remove),
-            *BackupFileServer(self._store, self._access).bindings(),
+            *BackupFileServer(self._store, self.access).bindings(),
         ]
 
     async def make_backups(self) -> None:
         """Make the backups that are due, until cancelled. For the leader."""
-        attempts = Attempts(self._store, self._access, self._call_node, self._own)
-        await BackupLoop(self._store, self._access, attempts, self._due).run()
+        attempts = Attempts(self._store, self.access, self._call_node, self._own)
+        await BackupLoop(self._store, self.access, attempts, self._due).run()
 
     async def _list_series(
         self, request: pb.ListBackupSeriesRequest, caller: Caller
@@ -143,7 +137,7 @@ class SeriesServer:
             check_unused(draft, secret)
             set_destination(draft, secret, destination)
 
-        async with self._access.as_owner:
+        async with self.access.as_owner:
             catalog, paused = Catalog(destination), is_paused(self._store)
             existed = await catalog.open(create=True, read_only=paused)
             await self._store.update(change)
@@ -184,10 +178,10 @@ class SeriesServer:
         If the command is interrupted, repeating it completes the change.
         """
         check_not_paused(self._store, "changing the password of backups")
-        async with self._access.as_owner:
+        async with self.access.as_owner:
             secret = destination_secret(self._store)
             data = with_password(secret_data(self._store, secret), request.password)
-            old, new = self._access.catalog(), Catalog(destination_in(secret, data))
+            old, new = self.access.catalog(), Catalog(destination_in(secret, data))
             try:
                 await old.open(create=False)
             except FailedPrecondition:  # an interrupted change may have done all but update the secret
@@ -201,7 +195,7 @@ class SeriesServer:
                 )
             for number, series in enumerate(all_series, 1):
                 yield pb.BackupProgress(note=f"series {number} of {len(all_series)}: {series.name}")
-                async with self._access.holding([series.name]):
+                async with self.access.holding([series.name]):
                     await old.set_password_of(series, request.password)
             if old.destination != new.destination:
                 await old.set_password(request.password)
@@ -220,7 +214,7 @@ class SeriesServer:
     async def _list(
         self, request: pb.ListBackupsRequest, caller: Caller
     ) -> AsyncIterator[pb.ListBackupsResponse]:
-        for series in as_listed(live_series(self._store), await self._access.listed(request.names)):
+        for series in as_listed(live_series(self._store), await self.access.listed(request.names)):
             yield pb.ListBackupsResponse(series=to_message(series, pb.SeriesEntry))
 
     async def _run(self, request: pb.RunBackupsRequest, caller: Caller) -> pb.RunBackupsResponse:
@@ -252,7 +246,7 @@ class SeriesServer:
         by_hand: bool = False,
     ) -> AsyncGenerator[pb.BackupProgress, None]:
         """Carry out a restore, for a command (`by_hand`) or for a switch. For the leader."""
-        catalog, names = self._access.catalog(), list(request.names)
+        catalog, names = self.access.catalog(), list(request.names)
         with naming_other_copies(self._store, names):
             found = with_losses(live_series(self._store), await catalog.listed(names, beside=True), names)
             if catalog.damage:
@@ -264,11 +258,7 @@ class SeriesServer:
                 async for step in own_steps:
                     yield step
             return
-        for warning in chosen[0].backup.warnings:
-            yield pb.BackupProgress(warning=f"when this backup was made: {warning}")
-        risks = [*torn_database_risks(self._store, chosen), *emptied_volume_risks(found, chosen)]
-        accepted = check_change(Draft(self._store), accepted=accepts_risk, code=risk_code, others=risks)
-        for warning in (*accepted, *passed_over_warnings(chosen)):
+        for warning in checked_backups(self._store, found, chosen, accepts_risk, risk_code):
             yield pb.BackupProgress(warning=warning)
         force, keep, into = request.force, not request.no_keep, request.into
         try:
@@ -280,15 +270,15 @@ class SeriesServer:
         for warning in (*left_out, *password_warnings(self._store, plan)):
             yield pb.BackupProgress(warning=warning)
         # A restore into another service does not change the original's data, so its backups can go on.
-        async with (self._access.reading if into else self._access.holding)(
+        async with (self.access.reading if into else self.access.holding)(
             each.series.name for each in chosen
         ):
             restorer = Restorer(
-                self._store, self._access.catalog(), self._call_node, plan, force=force, keep=keep
+                self._store, self.access.catalog(), self._call_node, plan, force=force, keep=keep
             )
             steps = restorer.run(request.command)
             lease = loading_dump(self._store, plan.service_id) if plan.dump else nullcontext()
-            async with self._access.restoring(plan.id), lease, aclosing(steps):
+            async with self.access.restoring(plan.id), lease, aclosing(steps):
                 async for step in steps:
                     yield step
 
@@ -296,7 +286,7 @@ class SeriesServer:
         self, found: list[SeriesEntry], chosen: list[ChosenBackup], request: pb.RestoreBackupsRequest
     ) -> list[str]:
         """Warn of the slot's data that is not `chosen`. This reads those of its series that were not `found` yet."""
-        catalog, slot = self._access.catalog(), slot_name(chosen[0].series.source)
+        catalog, slot = self.access.catalog(), slot_name(chosen[0].series.source)
         unread = {e.name for e in await catalog.series() if slot_name(e.source) == slot}
         unread -= {each.name for each in found}
         others = [e for e in found if slot_name(e.source) == slot]
@@ -338,7 +328,7 @@ class SeriesServer:
     async def _lost_series(self, lost: LostNode, names: Sequence[str]) -> list[SeriesEntry]:
         if not (names and get_cluster(self._store).backups.secret_id):
             return []
-        catalog = self._access.catalog()
+        catalog = self.access.catalog()
         entries = await catalog.series()
         present = [*(e.name for e in entries if e.name in names), *unknown_series(self._store, lost, entries)]
         return with_losses(
@@ -360,8 +350,8 @@ class SeriesServer:
                 "these options do not apply to images; leave out --node, --command, --into and --force"
             )
         only_id = chosen.backup.id if ":" in request.names[0] else ""
-        steps = self._own.restore_images(self._access.catalog(), series, only_id)
-        async with self._access.holding([series.name]), aclosing(steps):
+        steps = self._own.restore_images(self.access.catalog(), series, only_id)
+        async with self.access.holding([series.name]), aclosing(steps):
             async for step in steps:
                 yield step
 
@@ -371,15 +361,15 @@ class SeriesServer:
         if not request.names:
             raise InvalidArgument("name the series or the backups to remove")
         check_not_paused(self._store, "removing backups")
-        removals = choose_removals(await self._access.listed(request.names), request.names)
+        removals = choose_removals(await self.access.listed(request.names), request.names)
         count = counted(sum(len(set(ids) or series.backups) for series, ids in removals), "backup")
         yield pb.BackupProgress(
             note=f"permanently deleting {count} from the destination; this cannot be undone"
         )
         for series, ids in removals:
             left = [each for each in series.backups if ids and each.id not in ids]
-            async with self._access.as_owner, self._access.holding([series.name]):
-                await self._access.catalog().remove(series, ids)
+            async with self.access.as_owner, self.access.holding([series.name]):
+                await self.access.catalog().remove(series, ids)
                 await self._store.update(partial(record_removal, name=series.name, left=left))
             for removed in [f"{series.name}:{id}" for id in ids] or [series.name]:
                 yield pb.BackupProgress(result=removed)

@@ -70,7 +70,7 @@ def _release(draft: Draft, task: Task, waits: Waits, wait: WaitForData, now_ns: 
     if not Binder(draft, waits, now_ns).release(task, wait):
         raise FailedPrecondition(
             f"{name} cannot start empty, because each node has files in volume {wait.volume.name}; choose those of one "
-            f"(covey volume use {wait.volume.name} --node NODE), or remove them (covey volume rm --node NODE)"
+            f"(covey restore {name} --from NODE), or remove them (covey volume rm --node NODE)"
         )
     return replace(
         draft.get(Task, task.id) or task, missing_data=None if wait.cause is WaitCause.SERVER else missing

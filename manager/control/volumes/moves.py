@@ -17,7 +17,7 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from covey import limits
-from covey.derived.known_copies import down_at_ns
+from covey.derived.known_copies import down_at_ns, is_out_of_reach
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.assignments import ReportedVolume
 from covey.model.chosen_backups import series_with
@@ -152,9 +152,10 @@ def _finish(draft: Draft, move: PlannedMove, source: Volume, made: ReportedVolum
             f"the copy of volume {source.name} on node {node_name(target)} does not have its present files; "
             "run the command again"
         )
+    discards = move.is_chosen and not is_out_of_reach(draft, source)
     retirement = Retirement() if source.name in move.standby_volumes else records.PINNED
     if move.equal_at_ns:
-        retirement = Retirement(move.equal_at_ns, is_permanent=True)
+        retirement = Retirement() if discards else Retirement(move.equal_at_ns, is_permanent=True)
         note_rewound(draft, source)
     for unwritten in directories_at(draft, target.id, source.name):
         records.remove(draft, unwritten)
@@ -163,10 +164,19 @@ def _finish(draft: Draft, move: PlannedMove, source: Volume, made: ReportedVolum
     if move.equal_at_ns:
         parent = source.standby and source.standby.mark
         parent = parent or VolumeHistory(source).unmarked(source.id)
-        moved = records.forked(moved, source, Fork(parent=parent, parent_ns=move.equal_at_ns))
+        moved = records.forked(
+            moved, source, Fork(parent=parent, parent_ns=move.equal_at_ns, discards=discards)
+        )
     moved = records.finish(draft, moved, target)
     if (old_home := draft.get(Node, source.home)) is not None:
-        records.leave(draft, source, source.home, retirement, now_ns, left_ns=down_at_ns(old_home) or now_ns)
+        records.leave(
+            draft,
+            source,
+            source.home,
+            retirement,
+            now_ns,
+            left_ns=0 if discards else down_at_ns(old_home) or now_ns,
+        )
     if standby_node(source) == target.id:  # the nodes swap roles; after a loss, only if no other one fits
         swaps = old_home is not None and source.name in move.standby_volumes and not move.leaves_node
         moved = place_standby(draft, moved, source.home if swaps else "")

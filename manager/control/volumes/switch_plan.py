@@ -38,7 +38,12 @@ SWITCHING = "switching to a standby"
 
 
 def plan_switches(
-    view: View, node_id: str, equal_at: Mapping[str, int], without: Collection[str] = ()
+    view: View,
+    node_id: str,
+    equal_at: Mapping[str, int],
+    without: Collection[str] = (),
+    *,
+    is_chosen: bool = False,
 ) -> list[RecoverySwitch]:
     """Plan a switch for each set of a lost node's volumes that has complete standbys. The moves have no ids yet.
 
@@ -49,7 +54,7 @@ def plan_switches(
     for bundle in _standby_bundles(view, node_id, without):
         target = find_node(view, standby_node(bundle.sources[0]))
         at_ns = min(equal_at.get(each.name, 0) for each in bundle.sources)
-        move = replace(bundle.planned(target), equal_at_ns=at_ns)
+        move = replace(bundle.planned(target), equal_at_ns=at_ns, is_chosen=is_chosen)
         present = [each for each in bundle.slots if each.tasks]
         slots = tuple(sorted([each.name for each in present or bundle.slots] or _former_slots(view, bundle)))
         warnings = (*_left_out(bundle, move, without), *_silence_warning(view, node_id, slots))
@@ -154,7 +159,7 @@ def check_lost(view: View, move: PlannedMove) -> bool:
     if node is None or node.status.state is NodeState.DOWN:
         return True
     sources = filter(None, (records.at_place(view, node.id, name) for name in move.volumes))
-    if node.status.state is NodeState.READY and any(each.fault for each in sources):
+    if node.status.state is NodeState.READY and (move.is_chosen or any(each.fault for each in sources)):
         return False
     raise FailedPrecondition(
         f"node {node_name(node)} is not down, and its data is newer than the standby; to switch without a loss: "

@@ -128,7 +128,7 @@ def test_a_database_that_was_moved_after_the_backup_waits_for_a_choice(tmp_path:
             dev.covey("volume", "rm", "--node", "w1", "rows")
         before = rows(dev)
         restore_cluster(dev, tmp_path / "backup")
-        choice = "covey volume use rows --node w2"
+        choice = "covey restore db --from w2"
         dev.until(
             "the task to wait", lambda: any(choice in t.status.err for t in dev.call(lambda c: c.tasks()))
         )
@@ -148,7 +148,7 @@ def test_the_data_on_the_restoring_host_is_named_with_its_command(tmp_path: Path
         with_database(dev, "m1", tmp_path / "backup")
         restore_cluster(dev, tmp_path / "backup")
         (new,) = (each.node_id for each in dev.call(lambda client: client.status()).managers)
-        choice = f"covey volume use rows --node {new}"
+        choice = f"covey restore db --from {new}"
         dev.until(
             "the task to wait", lambda: any(choice in t.status.err for t in dev.call(lambda c: c.tasks()))
         )

@@ -89,7 +89,7 @@ def return_old_disk(dev: DevCluster, image: Path) -> str:
 def test_an_old_disk_is_noticed_and_the_advice_leads_to_the_standby(dev: DevCluster, tmp_path: Path) -> None:
     text = return_old_disk(dev, tmp_path / "old.img")
     assert "has older files than before" in output_of(dev, "volume", "move", "data", "--to", "w2", code=1)
-    output_of(dev, *advised(text, "service recover"))
+    output_of(dev, *advised(text, "restore db"))
     until_on(dev, "w2")
     assert files(dev) == ["first", "newer"]
     until_sent(dev)
@@ -104,16 +104,13 @@ def test_an_old_disk_is_noticed_and_the_advice_leads_to_the_standby(dev: DevClus
 def test_whoever_keeps_the_old_disk_finds_the_newer_files_in_the_trash(
     dev: DevCluster, tmp_path: Path
 ) -> None:
-    output_of(dev, *advised(return_old_disk(dev, tmp_path / "old.img"), "volume use"))
+    output_of(dev, *advised(return_old_disk(dev, tmp_path / "old.img"), "restore db --from w1"))
     until_on(dev, "w1")
     assert files(dev) == ["first"]
     until_sent(dev)
     (text,) = dev.until("the pin", lambda: problems(dev, "data-left"))
-    output_of(dev, *advised(text, "trash restore"), "--into", "rescued")
-    assert sorted(each.name for each in (dev.paths.volumes("w2") / "rescued/data").iterdir()) == [
-        "first",
-        "newer",
-    ]
+    output_of(dev, *advised(text, "restore db --from"))
+    assert files(dev) == ["first", "newer"]
     dev.until("no problem", lambda: not problems(dev, "data-left") + problems(dev, "volume-gone-back"))
 
 
@@ -190,7 +187,7 @@ def test_advice_brings_back_both_volumes_of_a_task_whose_node_was_removed(dev: D
     dev.until("both pins", lambda: dev.covey("trash", "ls").count("never") == 2)
     for _ in range(2):
         if texts := problems(dev, "data-left"):
-            follow(dev, texts[0], "trash restore")
+            follow(dev, texts[0], "covey restore")
             dev.until("its end", lambda texts=texts: len(problems(dev, "data-left")) < len(texts))
     assert dev.covey("exec", "db", "ls", "/data/first", "/logs/line").split() == ["/data/first", "/logs/line"]
     assert not problems(dev, "data-left")

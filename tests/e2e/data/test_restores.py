@@ -14,7 +14,7 @@ from devcluster import nodes
 from devcluster.paths import OUTSIDE, address_of
 from tests.support.clusters.dev_cluster import DevCluster
 from tests.support.data import database_image
-from tests.support.data.backups import PASSWORD, is_reading_backup
+from tests.support.data.backups import PASSWORD, is_reading_backup, stalled
 from tests.support.data.sample_databases import POSTGRES, SQLITE
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900), pytest.mark.usefixtures("quick_commands")]
@@ -72,20 +72,6 @@ def follow(dev: DevCluster, text: str, purpose: str) -> None:
     assert purpose in text, text
     for command in text.partition(purpose)[2].split("`")[1].split(" && "):
         dev.covey(*command.split()[1:], timeout_s=300)
-
-
-@contextmanager
-def stalled(repository: Path) -> Iterator[None]:
-    """Make whoever reads a repository's largest pack wait."""
-    pack = max(repository.glob("data/*/*"), key=lambda each: each.stat().st_size)
-    kept = pack.rename(repository / "kept")
-    os.mkfifo(pack)
-    try:
-        yield
-    finally:
-        writer = os.open(pack, os.O_RDWR)
-        kept.replace(pack)
-        os.close(writer)
 
 
 def test_a_running_task_is_closed_and_not_checked_while_it_loads(dev: DevCluster, tmp_path: Path) -> None:

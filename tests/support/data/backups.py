@@ -66,6 +66,20 @@ def restic_frozen(dev: DevCluster, node: str) -> Iterator[int]:
         os.close(pidfd)
 
 
+@contextmanager
+def stalled(repository: Path) -> Iterator[None]:
+    """Make whoever reads a repository's largest pack wait."""
+    pack = max(repository.glob("data/*/*"), key=lambda each: each.stat().st_size)
+    kept = pack.rename(repository / "kept")
+    os.mkfifo(pack)
+    try:
+        yield
+    finally:
+        writer = os.open(pack, os.O_RDWR)
+        kept.replace(pack)
+        os.close(writer)
+
+
 def restore_cluster(dev: DevCluster, backup: Path) -> None:
     dev.covey("leave", "--force", node="m1")
     dev.covey(

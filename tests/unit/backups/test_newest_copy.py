@@ -72,14 +72,11 @@ def test_an_old_copy_is_advised_to_join_the_volumes_that_have_switched(cluster: 
     cluster.volume("a", "scratch", used=True)
     cluster.switch(cluster.recover().switches[0].move)
     cluster.run(3)
-    command = "(covey volume backup --node a scratch | covey volume restore --node b scratch)"
+    command = "(covey restore work --from a)"
     assert command in cluster.waiting(work)[0].status.err
     restore_archive(cluster, "b", "scratch")
     assert cluster.where(work) == ["b"]
-    assert (
-        command_of(cluster, "scratch", "old", "a")
-        == f"covey service stop work && {command[1:-1]} && covey service start work"
-    )
+    assert command_of(cluster, "scratch", "old", "a") == "covey restore work --from a"
 
 
 def test_the_standby_of_a_shared_volume_is_not_pinned_after_its_newer_backup_was_restored(
@@ -169,9 +166,9 @@ def test_a_standby_of_replaced_files_is_not_taken_if_no_backup_can_be_read(clust
 
 def test_a_standby_of_replaced_files_is_listed_with_what_brings_those_back(cluster: RenamingCluster) -> None:
     _go_back(cluster, has_standby=True)
-    assert "covey volume revert --node c data" in command_of(cluster, "data", "standby", "b")
+    assert command_of(cluster, "data", "standby", "b") == "covey restore db --from standby"
     cluster.lose()
-    assert command_of(cluster, "data", "standby", "b") == "covey trash restore --node b data"
+    assert command_of(cluster, "data", "standby", "b") == "covey restore db --from standby"
 
 
 def test_a_task_that_waits_for_an_old_disk_is_not_advised_to_move_it(cluster: RenamingCluster) -> None:
@@ -340,7 +337,7 @@ def test_a_restore_by_the_new_name_names_the_backup_of_the_old_one(cluster: Rena
     cluster.save()
     cluster.drop(old)
     cluster.add("new", mount("data"), saved=False)
-    named = r"none; for volume data, .* covey backup restore --force old\.1\.data"
+    named = r"none; for volume data, .*covey restore new --from old\.1\.data"
     with pytest.raises(NotFound, match=named), naming_other_copies(cluster.tables, ["new.1"]):
         raise NotFound("none")
 
@@ -406,11 +403,10 @@ def test_a_backup_that_is_newer_than_the_standby_replaces_the_files_of_an_old_di
     id = cluster.covered("data", saved=True)
     cluster.save()
     command = command_of(cluster, "data", "backup")
-    restore = f"covey backup restore --force {cluster.listed[0].name}"
-    assert command.endswith(f" && covey service stop data && {restore} && covey service start data")
+    assert command == f"covey restore data --from {cluster.listed[0].name}"
     put_back_old_directory(cluster, "c", "data")
     key = f"gone-back:{cluster.location('c').id}"
-    assert "UTC (covey service recover data), or keep" in cluster.problem(key)
+    assert "UTC (covey restore data), or keep" in cluster.problem(key)
     cluster.recover_all("data")
     assert (cluster.where(id), cluster.problem(key)) == (["c"], "")
 

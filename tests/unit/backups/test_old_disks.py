@@ -119,7 +119,7 @@ def test_a_server_that_has_gone_back_keeps_its_later_backups_for_good(
     cluster.save()
     (alarm,) = cluster.alarms()
     assert "2 later backups" in alarm
-    assert f"covey backup restore --force {cluster.series()[0].id}:{later[-1]}" in alarm
+    assert f"covey restore db --from {cluster.series()[0].id}:{later[-1]}" in alarm
     cluster.now_ms += 400 * 86_400_000
     since = [cluster.save() for _ in range(3)]
     assert cluster.kept() == [*later, *since[1:]]

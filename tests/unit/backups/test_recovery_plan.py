@@ -102,9 +102,11 @@ def test_each_slot_that_is_skipped_gets_its_next_step(cluster: LosingCluster) ->
     why = {each.slot: each.skipped for each in plan.steps}
     assert why["bare.1"].endswith("else: covey service start --empty bare.1")
     assert why["etcd.2"].endswith("program's tools, then run: covey service start --empty etcd.2")
-    assert "covey backup restore --node a --command COMMAND mongo.1.dump." in why["mongo.1"]
+    assert in_order(
+        why["mongo.1"], ["covey restore mongo.1 --from mongo.1.dump.", "--node a --command COMMAND"]
+    )
     assert "no node that is up can run it" in why["pinned.1"]
-    assert "covey backup restore --node NODE logs.c." in why["logs.c"]
+    assert "covey restore logs --from logs.c." in why["logs.c"]
     assert in_order(
         to_do_text(plan, ()), [why["bare.1"], "Only then remove the node: covey node rm c", "node add"]
     )
@@ -228,9 +230,7 @@ def test_an_old_copy_on_the_last_node_is_named_and_replaced_only_if_asked(cluste
     cluster.volume("a", "files", used=True)
     cluster.lose_c()
     cluster.set_node("b", NodeState.DOWN)
-    with pytest.raises(
-        FailedPrecondition, match="node a has an unused copy of files, which `--node a --force`"
-    ):
+    with pytest.raises(FailedPrecondition, match="node a has an unused copy of files, which `--node a`"):
         plan_restore(cluster.tables, choose_backups(cluster.listed, ["files"]), "", "", force=False)
     assert "node a has other data in volume files" in cluster.recovery().steps[0].skipped
     (step,) = cluster.recovery("files").steps
@@ -390,7 +390,9 @@ def test_a_shard_is_led_to_its_backup_before_an_empty_start(cluster: LosingClust
     cluster.lose_c()
     (task,) = (each for each in cluster.waiting(id) if each.slot == 2)
     for text in (task.status.err, cluster.recovery().steps[1].skipped):
-        assert in_order(text, ["no other replica has its data", "backup restore shard.2", "then", "--empty"])
+        assert in_order(
+            text, ["no other replica has its data", "restore shard.2 --from backup", "then", "--empty"]
+        )
     cluster.take(RecoveryStep(backups=("shard.2",)))
     assert [each.slot for each in cluster.recovery().steps] == ["shard.1"]
 
@@ -400,7 +402,7 @@ def test_members_that_have_nobody_to_copy_from_are_told_the_way_back(cluster: Lo
     cluster.lose_c()
     cluster.start_empty(id)
     cluster.run(8)
-    assert "covey volume use etcd-1 --node c" in cluster.problem("data-left:etcd")
+    assert "covey restore etcd.1 --from c" in cluster.problem("data-left:etcd")
 
 
 def test_a_member_of_a_removed_node_waits_until_it_is_replaced(cluster: LosingCluster) -> None:

@@ -78,8 +78,8 @@ def test_a_volume_without_a_whole_backup_in_the_round_stays_and_is_named(files: 
 def test_one_series_gets_the_command_for_all() -> None:
     (said,) = warnings([DATA, FILES], "app.1.data:data1.")
     assert "does not restore volume files of app.1" in said
-    assert said.endswith("covey backup restore --force --into b app.1.data:data1. app.1.files:files0.")
-    assert warnings([DATA, FILES], *said.split()[-2:]) == warnings([DATA, FILES], "app") == []
+    assert said.endswith("covey restore app.1 --into b --from app.1.data:data1. --from app.1.files:files0.")
+    assert warnings([DATA, FILES], *said.split()[-3::2]) == warnings([DATA, FILES], "app") == []
 
 
 @pytest.mark.anyio

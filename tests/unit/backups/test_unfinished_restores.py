@@ -307,7 +307,9 @@ async def test_only_a_restore_of_several_volumes_can_be_left_half_done(
     stopped(cluster, *BOTH)
     said = await restore_failing(cluster, plan_of(cluster, "c", *names), failing, error)
     assert states(cluster) == [("data", "c", state), ("more", "c", state)]
-    assert ("`covey backup restore --force data:0123abcd more:0123abcd --node c`" in said) == (state is BUSY)
+    assert ("`covey restore db --from data:0123abcd --from more:0123abcd --node c`" in said) == (
+        state is BUSY
+    )
 
 
 def test_networks_that_cannot_be_closed_are_named() -> None:

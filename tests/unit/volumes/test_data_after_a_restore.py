@@ -21,7 +21,7 @@ from tests.support.planners.data_cluster import NEW_CLUSTER
 from tests.support.planners.moving_cluster import MovingCluster
 from tests.support.planners.problems import texts_of
 
-USE_A, USE_C = (f"covey volume use data --node {node}" for node in "ac")
+USE_A, USE_C = (f"covey restore db --from {node}" for node in "ac")
 
 
 def with_backup(
@@ -200,7 +200,7 @@ def test_a_node_that_joined_after_the_backup_is_compared_when_it_joins_again() -
     cluster.describe("d", feature_level=FEATURE_LEVEL)
     cluster.disks["d"]["data"] = moved
     cluster.run(2)
-    assert "covey volume use data --node d" in why(cluster, id)
+    assert "covey restore db --from d" in why(cluster, id)
 
 
 def test_the_files_of_a_host_that_is_a_new_node_now_are_named_with_its_id() -> None:
@@ -215,7 +215,7 @@ def test_the_files_of_a_host_that_is_a_new_node_now_are_named_with_its_id() -> N
     cluster.run(2)
     cluster.disks["new"]["data"] = cluster.disks["c"].pop("data")
     cluster.run(2)
-    assert "covey volume use data --node new" in why(cluster, id)
+    assert "covey restore db --from new" in why(cluster, id)
     cluster.use("new")
     cluster.run(10)
     assert (cluster.where(id), texts_of(volumes_in_doubt, cluster.tables)) == (["new"], [])

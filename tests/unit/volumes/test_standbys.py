@@ -439,13 +439,11 @@ def test_all_advice_about_a_vanished_volume_leads_to_its_standby() -> None:
     cluster.volume("c", "data", used=True, lost=True)
     cluster.crash(id)
     cluster.keep(10)
-    with pytest.raises(FailedPrecondition, match="covey service recover db"):
+    with pytest.raises(FailedPrecondition, match="covey restore db"):
         cluster.begin("b")
     (task,) = cluster.waiting(id)
-    assert "covey service recover db" in task.status.err
-    assert [
-        "covey service recover db" in e.remedy for e in problems_of(cluster) if e.kind == "data-left"
-    ] == [True]
+    assert "covey restore db" in task.status.err
+    assert ["covey restore db" in e.remedy for e in problems_of(cluster) if e.kind == "data-left"] == [True]
 
 
 @pytest.mark.parametrize("how", ["off", "removed"])

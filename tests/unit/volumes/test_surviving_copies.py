@@ -160,7 +160,7 @@ def test_an_entry_is_not_pinned_beside_a_newer_standby_unless_that_is_out_of_rea
     assert not cluster.entry().is_pinned
     cluster.turn(cluster.third, NodeState.DOWN)
     assert cluster.entry().is_pinned
-    assert f"covey trash restore {cluster.entry().id}" in cluster.recovery().switches[0].skipped
+    assert f"covey restore db --from {cluster.entry().id}" in cluster.recovery().switches[0].skipped
 
 
 def test_the_removal_of_a_node_offers_no_copy_that_its_standby_supersedes(cluster: TrashCluster) -> None:
@@ -186,12 +186,12 @@ def test_advice_restores_the_volumes_of_a_task_together_or_one_after_the_other(
     cluster.keep(4)
     cluster.turn("c", NodeState.DOWN)
     one, two = sorted(cluster.tables.all(SpareCopy), key=lambda each: each.name)
-    command = f"(covey trash restore {' '.join(sorted((one.entry_id, two.entry_id)))})"
+    command = f"(covey restore pair --from {' --from '.join(sorted((one.entry_id, two.entry_id)))})"
     assert command in cluster.waiting(id)[0].status.err
     assert " ".join(each.skipped for each in cluster.recovery().steps).count(command) == 1
 
     restore_entry(cluster, one.node_id, one.entry_id)
-    assert f"(covey trash restore {two.entry_id})" in cluster.waiting(id)[0].status.err
+    assert f"(covey restore pair --from {two.entry_id})" in cluster.waiting(id)[0].status.err
     restore_entry(cluster, two.node_id, two.entry_id)
     assert cluster.where(id) == [two.node_id]
 
@@ -203,7 +203,7 @@ def test_all_advice_names_a_copy_in_the_trash(cluster: TrashCluster) -> None:
     (step,) = cluster.recovery().steps
     texts = [step.skipped, cluster.waiting(cluster.id)[0].status.err, cluster.problem("node-down")]
     for text in (*texts, *remove_node(cluster, "c")):
-        assert f"(covey trash restore {cluster.entry().id})" in text
+        assert f"(covey restore db --from {cluster.entry().id})" in text
         assert not any(each in text for each in ("no scheduled backup", "no known backup", "has no backup"))
 
 
@@ -221,7 +221,7 @@ def test_the_advice_of_a_waiting_task_follows_the_list(cluster: TrashCluster, is
     assert "once it can be reached" not in cluster.waiting(cluster.id)[0].status.err
     cluster.nodes[cluster.keeper].trash.clear()
     cluster.keep(2)
-    assert "covey trash restore" not in cluster.waiting(cluster.id)[0].status.err
+    assert "in the trash" not in cluster.waiting(cluster.id)[0].status.err
 
 
 def test_an_empty_start_names_the_standby_and_not_the_older_copy_that_a_move_has_left(
@@ -278,7 +278,7 @@ def test_a_restore_that_the_service_does_not_use_ends_no_problem_and_keeps_its_m
     cluster.only("a", "b", "c")
     files_ns = cluster.entry().files_ns
     restore_entry(cluster, cluster.keeper)
-    assert f"(covey volume use data --node {cluster.keeper})" in cluster.problem("data-left")
+    assert f"(covey restore db --from {cluster.keeper})" in cluster.problem("data-left")
     (restored,) = (e for e in KnownCopies(cluster.tables).of_volume("data") if e.node_id == cluster.keeper)
     assert (restored.at_ns, restored.is_doubtful) == (files_ns, False)
     cluster.use(cluster.keeper)
@@ -319,7 +319,7 @@ def test_the_copy_that_a_switch_has_left_is_named_if_its_successor_is_lost_too(c
     cluster.turn("c", NodeState.READY)
     cluster.keep(4)
     (entry,) = cluster.nodes["c"].trash
-    assert (entry.is_permanent, f"covey trash restore {entry.id}" in cluster.problem("data-left")) == (
+    assert (entry.is_permanent, f"covey restore db --from {entry.id}" in cluster.problem("data-left")) == (
         True,
         True,
     )
@@ -386,8 +386,8 @@ def test_an_old_disk_does_not_overwrite_the_standby(cluster: TrashCluster) -> No
     cluster.keep(30)
     assert cluster.nodes[cluster.keeper].standby_rows("data") == {"first", "newer"}
     text = cluster.problem("volume-gone-back")
-    assert "(covey service recover db)" in text
-    assert "(covey volume use data --node c)" in text
+    assert "(covey restore db)" in text
+    assert "(covey restore db --from c)" in text
     assert [(each.move.to_node_id, each.skipped) for each in cluster.recovery("db").switches] == [
         (cluster.keeper, "")
     ]
@@ -409,7 +409,7 @@ def test_a_service_waits_for_an_old_disk_and_the_advice_works_without_the_servic
 def test_the_recovery_of_a_node_that_is_up_names_the_services_that_lack_data(cluster: TrashCluster) -> None:
     cluster.return_old_disk()
     cluster.keep(4)
-    with pytest.raises(FailedPrecondition, match=r"lacks data; to get that back: covey service recover db$"):
+    with pytest.raises(FailedPrecondition, match=r"lacks data; to get that back: covey restore db$"):
         cluster.recovery()
 
 

@@ -258,7 +258,7 @@ def test_if_the_standby_is_lost_too_each_service_gets_a_step_that_works(cluster:
     cluster.equal_at.clear()
     bare, web = cluster.recover().switches
     assert bare.skipped.endswith("has no known backup (covey service start --empty bare)")
-    assert web.skipped.endswith(f"(covey backup restore {cluster.series()[0].id})")
+    assert web.skipped.endswith(f"(covey restore web --from {cluster.series()[0].id})")
 
 
 def test_the_standby_of_a_lost_volume_is_removed_only_by_force(cluster: SwitchingCluster) -> None:
@@ -267,7 +267,7 @@ def test_the_standby_of_a_lost_volume_is_removed_only_by_force(cluster: Switchin
     assert "last copy" not in cluster.problem("node-down:b")
     cluster.lose()
     assert "standby of volume data, which may be the last copy" in cluster.problem("node-down:b")
-    with pytest.raises(FailedPrecondition, match="covey service recover data"):
+    with pytest.raises(FailedPrecondition, match="covey restore data"):
         cluster.write(lambda draft: remove_node(draft, "b", force=False))
     cluster.write(lambda draft: remove_node(draft, "b", force=True))
 

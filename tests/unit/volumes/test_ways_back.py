@@ -35,7 +35,15 @@ def test_the_best_copy_at_hand_is_named_however_many_newer_ones_are_out_of_reach
 @pytest.mark.parametrize(
     ("advice", "command"),
     [
-        (Advice(AdviceKind.RECOVER, "db"), "covey service recover db"),
+        (Advice(AdviceKind.RECOVER, "db"), "covey restore db"),
+        (Advice(AdviceKind.RECOVER, "gone", volume="v"), "covey service recover gone"),
+        (Advice(AdviceKind.USE, "db", "2", "v", "a"), "covey restore db.2 --from a"),
+        (Advice(AdviceKind.REVERT, "db", volume="v", node_id="a"), "covey restore db --from standby"),
+        (Advice(AdviceKind.RESTORE_BACKUP, "db", force=True, stop=("db",)), "covey restore db --from backup"),
+        (
+            Advice(AdviceKind.RESTORE_TRASH, "db", node_id="a", source="e f", to_node_id="b"),
+            "covey restore db --from e --from f",
+        ),
         (Advice(AdviceKind.RECOVER, "db", node_id="a", force=True), "covey node recover --replace db a"),
         (Advice(AdviceKind.START_EMPTY, "db", "2"), "covey service start --empty db.2"),
         (Advice(AdviceKind.RESTORE_ARCHIVE, volume="v"), "covey volume restore --node NODE v FILE"),
@@ -79,7 +87,7 @@ def test_the_first_way_back_is_to_the_host_that_has_joined_again() -> None:
     best = ways_back(cluster.tables, cluster.location("a"))[0]
     assert (best.kind, best.node_id) == (AdviceKind.USE, "new")
     assert (
-        "joined again; use the files on node new (covey volume use data --node new)"
+        "joined again; use the files on node new (covey restore db --from new)"
         in cluster.waiting(id)[0].status.err
     )
 
@@ -106,4 +114,4 @@ def test_a_member_whose_host_has_joined_again_is_not_said_to_need_replacing() ->
     cluster.disks["new"][name] = cluster.disks["c"][name]
     cluster.wait(4)
     (problem,) = (str(each) for each in problems_of(cluster) if "lost for good, run" in str(each))
-    assert f"covey volume use {name} --node new" in problem
+    assert f"covey restore db.{name[-1]} --from new" in problem
