@@ -50,6 +50,7 @@ _SECTIONS = {
     "Networks, data and images": {
         "network": LazyCommand("network", "Manage networks."),
         "volume": LazyCommand("volume.group", "Manage volumes."),
+        "restore": LazyCommand("restore", "Bring back the data of a service, from any of its copies."),
         "trash": LazyCommand("trash", "Restore removed volumes and files of containers."),
         "config": LazyCommand("secrets_and_configs", "Manage configs, which services see as files."),
         "image": LazyCommand("image.group", "Manage the images in the cluster and on its nodes."),
