@@ -171,16 +171,7 @@ class _Manager:
         )
         self._cluster_images = ImageServer(store, self._node_calls, config.node_id, self._rng)
         self._standbys = StandbyServer(store, self._node_calls)
-        self._backups = SeriesServer(
-            store,
-            self._node_calls.call_for_manager,
-            self._cluster_images,
-            self._rng,
-            self._standbys.read_times,
-        )
-        self._switches = SwitchServer(store, self._standbys.leading_loop, self._backups.restore)
-        files = NodeFiles(self._node_calls.call_for_manager, self._node_calls.call_with_input)
-        self._restores = ServiceRestoreServer(store, self._backups.access, files, self._standbys, self._rng)
+        self._backups, self._switches, self._restores = self._data_servers()
         self._address_records = RecordServer(store, self._node_calls.call_for_manager)
         self._encryption = EncryptionServer(store, self._node_calls.call_for_manager, self._rng)
         self._status = self._status_server()
@@ -196,6 +187,13 @@ class _Manager:
         return Forwarding(
             self._store, self._leader, backend.staleness_ms, check, self._feed.hurry, backend.extra_wait_s
         )
+
+    def _data_servers(self) -> tuple[SeriesServer, SwitchServer, ServiceRestoreServer]:
+        store, standbys, call_node = self._store, self._standbys, self._node_calls.call_for_manager
+        backups = SeriesServer(store, call_node, self._cluster_images, self._rng, standbys.read_times)
+        files = NodeFiles(call_node, self._node_calls.call_with_input)
+        restores = ServiceRestoreServer(store, backups.access, files, standbys, self._rng)
+        return backups, SwitchServer(store, standbys.leading_loop, backups.restore), restores
 
     def _status_server(self) -> StatusServer:
         return StatusServer(

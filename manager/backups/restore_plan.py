@@ -148,13 +148,10 @@ def plan_restore(
     absent = [name for name in mounts if name not in found and not _has_data(view, node, name)]
     if dump is not None:
         _check_dump(view, there, node, has_volumes=bool(dumped), force=force)
-    former = {e.mount.source: e.volume.id for e in target.slot.bound if target.follows_to(view, node)}
-    formers = {name: former.get(mount.source, "") for name, mount in mounts.items()}
+    formers = _former_ids(view, target, node, mounts)
     volumes = [
-        RestoredVolume(
-            name, found.get(name), mounts.get(name), name in dumped, former_id=formers.get(name, "")
-        )
-        for name in (*found, *(sorted({*dumped, *absent} - set(found)) if dump else ()))
+        RestoredVolume(e, found.get(e), mounts.get(e), e in dumped, former_id=formers.get(e, ""))
+        for e in (*found, *(sorted({*dumped, *absent} - set(found)) if dump else ()))
     ]
     plan = RestorePlan(
         node,
@@ -168,7 +165,6 @@ def plan_restore(
         database="" if command or dump is None else spec.backup_database,
         ends_load=not dumped or any(each.is_dumped for each in volumes),
         stops=stops,
-        overwrites=dump is not None and any(overwrite_warnings(spec, has_volumes=bool(dumped))),
     )
     if into:
         plan = _with_storage(plan, original, target, loads_outside=dump is not None and not dumped)
@@ -177,9 +173,16 @@ def plan_restore(
     return _with_load(view, plan, spec)._replace(warnings=_warnings(plan, spec, absent))
 
 
+def _former_ids(view: View, target: RestoreTarget, node: Node, mounts: Mapping[str, Mount]) -> dict[str, str]:
+    """Map the names of the volumes on a node to those that the slot has at their mounts, if it follows to there."""
+    former = {e.mount.source: e.volume.id for e in target.slot.bound if target.follows_to(view, node)}
+    return {name: former.get(mount.source, "") for name, mount in mounts.items()}
+
+
 def _with_load(view: View, plan: RestorePlan, spec: ServiceSpec) -> RestorePlan:
     """Add to a plan how its dump is loaded, if it has one."""
-    plan = plan._replace(open_way=open_way(view, spec))
+    overwritten = overwrite_warnings(spec, has_volumes=any(each.is_dumped for each in plan.volumes))
+    plan = plan._replace(open_way=open_way(view, spec), overwrites=plan.dump is not None and any(overwritten))
     if not plan.database:
         return plan
     kind, _, path = plan.database.partition(":")

@@ -76,12 +76,12 @@ def amend_record(draft: Draft, id: str, **fields: object) -> None:
 
 
 def end_record(draft: Draft, id: str, outcome: str = "") -> None:
-    """End a restore, and start what it has stopped. Without an `outcome` it is done, and its service starts anyway."""
+    """End a restore, and start what it stopped. Without an `outcome` it is done, and also starts a stopped service."""
     service, record = record_of(draft, id)
     ended = ServiceRestore(id, record.place, has_ended=True, is_done=not outcome)
     draft.put(replace(service, restore=replace(ended, outcome=outcome[:OUTCOME_CHARS_MAX])))
     start_after(draft, [id])
-    if not (outcome or service.one_off or service.pending_delete):
+    if record.was_stopped and not (outcome or service.one_off or service.pending_delete):
         start_service(draft, service.id)
 
 

@@ -39,7 +39,7 @@ from .restore_records import begin_record, check_no_other, end_undone
 from .restore_stops import open_restores
 from .restore_undo import RestoreUndo
 from .service_restore_plan import is_on_its_way
-from .service_restorer import RestoreTools, ServiceRestorer, Standbys, Steps, check_opens
+from .service_restorer import ProgressSteps, RestoreTools, ServiceRestorer, StandbyCalls, check_opens
 
 UNDO_PERIOD_S, IDLE_PERIOD_S = 1.0, 5.0
 UNDO_ATTEMPTS = 5  # that the node may refuse; one that does not answer is asked until it does
@@ -52,7 +52,7 @@ class ServiceRestoreServer:
     """Implements `Backups.RestoreService`."""
 
     def __init__(
-        self, store: Store, access: DestinationAccess, files: NodeFiles, standbys: Standbys, rng: Random
+        self, store: Store, access: DestinationAccess, files: NodeFiles, standbys: StandbyCalls, rng: Random
     ) -> None:
         self._store, self._access, self._rng = store, access, rng
         self._tools = RestoreTools(store, access, files, standbys)
@@ -83,7 +83,9 @@ class ServiceRestoreServer:
                 async for step in steps:
                     yield pb.RestoreServiceResponse(progress=step)
 
-    async def _carry_out(self, plan: ServiceRestorePlan, choice: RestoreChoice, command: str) -> Steps:
+    async def _carry_out(
+        self, plan: ServiceRestorePlan, choice: RestoreChoice, command: str
+    ) -> ProgressSteps:
         slot = choice.receiver
         again = for_slot(self._store, Advice(AdviceKind.RECOVER), slot.service, slot.place)
         record = ServiceRestore(plan.id, slot.place, choice.parts[0].node.id, again=again)

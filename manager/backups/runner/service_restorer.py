@@ -48,10 +48,10 @@ from .restorer import Restorer, StatementsFailed
 from .service_restore_plan import CopyFiles, Part, SwitchPart, UsePart, WritePart, use_copies
 from .slot_copies import SlotData, slot_data
 
-Steps = AsyncGenerator[pb.BackupProgress, None]
+ProgressSteps = AsyncGenerator[pb.BackupProgress, None]
 
 
-class Standbys(Protocol):
+class StandbyCalls(Protocol):
     """The leader's calls for standbys (`manager.standbys.switches`)."""
 
     def read_times(self, moves: Sequence[PlannedMove]) -> Awaitable[dict[str, int]]:
@@ -69,7 +69,7 @@ class RestoreTools(NamedTuple):
     store: Store
     access: DestinationAccess
     files: NodeFiles
-    standbys: Standbys
+    standbys: StandbyCalls
 
 
 async def check_opens(tools: RestoreTools, part: Part) -> dict[str, str]:
@@ -124,7 +124,7 @@ class ServiceRestorer:
         self._tools, self._store, self._id, self._command = tools, tools.store, id, command
         self._is_last = False
 
-    async def run(self, parts: Sequence[Part]) -> Steps:
+    async def run(self, parts: Sequence[Part]) -> ProgressSteps:
         """Carry out the parts in their order."""
         for part in parts:
             self._is_last = part is parts[-1]
@@ -149,7 +149,7 @@ class ServiceRestorer:
 
     # --- a standby ---
 
-    async def _switch(self, part: SwitchPart) -> Steps:
+    async def _switch(self, part: SwitchPart) -> ProgressSteps:
         move, slot = part.move, self._slot()
         earlier = tuple(EarlierFiles(e.id, e.name, e.home, e.generation) for e in slot.bound)
 
@@ -210,7 +210,7 @@ class ServiceRestorer:
         for each in (each for each in part.files if each.node_id != part.node.id):
             retire_unused(draft, each.node_id, each.name, is_pinned=False)
 
-    async def _use(self, part: UsePart) -> Steps:
+    async def _use(self, part: UsePart) -> ProgressSteps:
         for each in part.files:
             yield self._announce(each, part.node.id)
             for warning in (await self._unpack(each, part.node.id, is_in_place=False)).volumes.warnings:
@@ -248,7 +248,7 @@ class ServiceRestorer:
 
     # --- files and backups that replace those of a volume ---
 
-    async def _write(self, part: WritePart) -> Steps:
+    async def _write(self, part: WritePart) -> ProgressSteps:
         plan, access, files = part.plan, self._tools.access, {each.name: each for each in part.files}
 
         def complete(draft: Draft) -> None:

@@ -70,7 +70,10 @@ def slot_data(view: View, service: Service, place: str) -> SlotData:
     volumes |= {name: None for name, e in mounts_on(target.spec, place, node).items() if e not in taken}
     is_unloaded = place in service.unloaded
     written = [e for e in bound if counts_as_written(view, e, view.find(Task, BY_NODE, e.home))]
-    lost = [e.name for e in bound if is_restoring(e) or (e in written and is_lost(view, e))]
+    gone = [each for each in bound if is_lost(view, each)]
+    # A recovered cluster may not know that a volume was written. Its backups tell.
+    saved = backups_of(view, gone).volumes if gone else ()
+    lost = [e.name for e in bound if is_restoring(e) or (e in gone and (e in written or e.name in saved))]
     has_data = not (is_unloaded or lost) and bool(written or not volumes)
     lacks = () if has_data else sorted(lost if lost and not is_unloaded else volumes)
     is_closed = is_unloaded or bool(restoring_volumes(view, service, number))

@@ -1,6 +1,7 @@
 """`covey restore` brings back each kind of copy. However it is interrupted, the service runs on the files that it had."""
 
 import os
+import pty
 import re
 import signal
 import subprocess
@@ -48,13 +49,15 @@ def root(dev: DevCluster, tmp_path: Path) -> Iterator[Path]:
 
 
 @contextmanager
-def restoring(dev: DevCluster, *arguments: str, manager: str = "m1") -> Iterator["subprocess.Popen[str]"]:
+def restoring(
+    dev: DevCluster, *arguments: str, manager: str = "m1", stdin: int = subprocess.DEVNULL
+) -> Iterator["subprocess.Popen[str]"]:
     argv, env = [sys.executable, "-m", "cli", "restore", *arguments], cluster.exports(dev.paths, manager)
     print("\n$ covey restore", *arguments)  # shown if the test fails
     with subprocess.Popen(
         argv,
         env=os.environ | env,
-        stdin=subprocess.DEVNULL,
+        stdin=stdin,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
@@ -195,8 +198,22 @@ def test_the_data_stays_once_it_is_restored(dev: DevCluster, root: Path, tmp_pat
 
 
 @pytest.mark.campaign
-def test_a_backup_that_does_not_open_stops_nothing(dev: DevCluster, root: Path) -> None:
+def test_only_a_confirmed_plan_whose_backup_opens_stops_the_service(dev: DevCluster, root: Path) -> None:
+    def answer(word: bytes, code: int) -> str:
+        ours, theirs = pty.openpty()
+        with open(ours, "wb", 0) as keys, open(theirs, "rb", 0):
+            keys.write(word + b"\n")
+            with restoring(dev, "app", "--from", "backup", stdin=theirs) as running:
+                return ended(running, code)
+
     create_saved(dev, ON_W1)
+    tasks = dev.running("app")
+    assert "This is only a plan" in restore(dev, "app", "--from", "backup", "--plan")
+    assert "nothing was restored" in answer(b"n", 1)
+    assert dev.running("app") == tasks
+    assert answer(b"y", 0).count("Plan for app.1") == 1
+    until_it_has(dev, "old")
+
     tasks = dev.running("app")
     for pack in root.glob("app.1.photos.*/index/*"):
         pack.write_bytes(b"garbage" + pack.read_bytes()[7:])
