@@ -25,6 +25,7 @@ from manager.control.recovery_choice import backup_copies, beats
 from manager.data_check.check import check_change
 from manager.store.lookup import name_of_node
 from manager.store.view import View
+from manager.volumes.restores import is_restoring
 
 from .refusals import checked_backups
 from .service_restore_plan import CopyFiles, Part, PartPlanner, SwitchPart, UsePart, Wishes, WritePart
@@ -36,6 +37,7 @@ from .slot_copies import (
     copies_named,
     copies_of,
     find_slots,
+    is_lost,
     listed_copies,
     only_slot,
     series_of,
@@ -133,6 +135,12 @@ class RestoreChoice:
         shown, is_unloaded = slot.target.shown, slot.place in slot.service.unloaded
         if slot.has_data:
             return f"{shown} has its data; to replace that, name a copy: covey restore {self._query.name} --from COPY"
+        away = (e for e in slot.bound if e.operation and e.operation.to_node_id != e.home and is_restoring(e))
+        if back := next((each for each in away if not is_lost(self._view, each)), None):
+            node = self._known.node_names.typed(back.home)
+            return (
+                f"node {node} is back with the files that {shown} had; to go on with those, add --from {node}"
+            )
         best = dict.fromkeys(slot.lacks) if is_unloaded else self._best_copies(slot)
         self._copies = [each for each in best.values() if each and each.kind not in BACKUP_KINDS]
         rest = [name for name, each in best.items() if each not in self._copies]
@@ -141,7 +149,7 @@ class RestoreChoice:
                 f"node {found.place} has data in volume {found.volume}; to choose a copy, name it with --from"
             )
         if obstacle := self._obstacle():
-            return f"it takes only the best copy by itself, and {obstacle}"
+            return f"no older copy is taken unless you name it, and {obstacle}"
         if self._copies and not rest:
             return ""
         if is_member(slot.target.spec):

@@ -60,6 +60,8 @@ def begin_record(draft: Draft, service_id: str, record: ServiceRestore, running:
     was_closed = slot_data(draft, service, record.place).is_closed
     record = replace(record, was_stopped=service.stopped and not service.stopped_for, was_closed=was_closed)
     draft.put(replace(service, restore=replace(record, dumps_loaded=service.dumps_loaded)))
+    if service.restore is not None:  # its undo is given up, and its volumes stay busy
+        start_after(draft, [service.restore.id])
 
 
 def record_of(view: View, id: str) -> tuple[Service, ServiceRestore]:

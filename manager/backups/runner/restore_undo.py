@@ -95,6 +95,8 @@ class RestoreUndo:
             return "a part of the dump was loaded over data that was not set aside"
         found = ((each, volume_of(self._store, each)) for each in record.volumes)
         lacking = [e.name for e, now in found if now and (now.home != e.home or now.state is VolumeState.OLD)]
+        if lacking and all(each.home != record.node_id for each in record.volumes):
+            return "it has no files to go back to"
         if there := [each for each in record.volumes if each.home == record.node_id]:
             if (node := self._store.get(Node, record.node_id)) is None:
                 return "its node was removed"

@@ -132,7 +132,10 @@ class PartPlanner:
         files = _with_companions(self._view, slot, copies, named=self._wishes.named)
         service = self.draft.get(Service, slot.service.id) or slot.service
         slot = slot_data(self.draft, service, slot.place)
-        homes = [each.home for each in slot.bound if each.is_written and not is_lost(self.draft, each)]
+        spoilt = {each.name for each in files}.intersection(slot.lacks)
+        homes = [
+            e.home for e in slot.bound if e.is_written and not (is_lost(self.draft, e) or e.name in spoilt)
+        ]
         home_id = slot.place if is_global_place(slot.place) else next(iter(homes), "")
         node, home = self._node(), self._view.get(Node, home_id)
         if node is not None and home is not None and node.id != home.id:

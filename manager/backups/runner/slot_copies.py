@@ -144,6 +144,10 @@ def best_copy(known: KnownCopies, slot: SlotData, name: str) -> KnownCopy | None
     """Return the copy that a restore takes of a volume if none is named. It may be out of reach."""
     volume = slot.volumes[name]
     found = survivors(known, volume) if volume else known.of_volume(name)
+    if volume is not None and slot.is_closed:  # the unfinished restore has given up its lost home already
+        left = (known.view.get(Volume, each.id) for each in found)
+        homes = {e.id for e in left if e and e.origin == volume.id and is_lost_node(known.view, e.home)}
+        found = [each for each in found if each.id not in homes]
     return next((each for each in found if not each.is_removed), None)
 
 

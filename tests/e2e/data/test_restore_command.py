@@ -12,6 +12,8 @@ from pathlib import Path
 
 import pytest
 
+from covey.model.names import node_name
+from covey.model.states import TaskState
 from devcluster import cluster, nodes, queries
 from tests.support.clusters.btrfs_cluster import btrfs_cluster
 from tests.support.clusters.dev_cluster import DevCluster
@@ -102,9 +104,15 @@ def until_it_has(dev: DevCluster, text: str, node: str = "w1") -> None:
             service.stopped or service.unloaded or (service.restore and not service.restore.has_ended)
         )
 
+    def serving_nodes() -> list[str]:
+        """The last task on a node that is down also counts as running."""
+        names = {each.id: node_name(each) for each in dev.call(lambda client: client.nodes())}
+        wanted = (each for each in dev.call(lambda client: client.tasks()) if each.desired_state.wants_up)
+        return [names[each.node_id] for each in wanted if each.status.state is TaskState.RUNNING]
+
     dev.until("the end of the restore", is_at_rest, 120)
-    dev.until_ready("app")
-    assert (shell(dev, "cat /a/rows /b/rows").split(), dev.spread("app")) == ([text, text], {node: 1})
+    dev.until(f"its task on {node}", lambda: serving_nodes() == [node], 120)
+    assert shell(dev, "cat /a/rows /b/rows").split() == [text, text]
 
 
 def create_saved(dev: DevCluster, *options: str, program: tuple[str, ...] = ()) -> None:

@@ -230,6 +230,20 @@ async def test_a_restore_takes_over_from_an_undo_whose_node_is_lost() -> None:
     assert cluster.serving() == ("a", "backup 1", "backup 2")
 
 
+async def test_a_lost_node_returns_after_half_a_restore() -> None:
+    cluster = saved()
+    cluster.lose("c")
+    cluster.refuses = failing("load_backup", 2, FailedPrecondition("no"))
+    with pytest.raises(FailedPrecondition):
+        await cluster.command()
+    await cluster.undo()
+    cluster.bring_back("c")
+    with pytest.raises(FailedPrecondition, match=r"node c is back with the files that db\.1 had"):
+        await cluster.command()
+    await cluster.command("db", "c")
+    assert cluster.serving() == NEW
+
+
 async def test_nothing_is_undone_once_a_person_has_accepted_the_files() -> None:
     cluster = await half_restored()
     cluster.start_empty("svc-db")
