@@ -142,10 +142,10 @@ def plan_restore(
     place = node.id if is_global_place(target.slot.place) else target.slot.place
     mounts = mounts_on(target.spec, place, node) if target.service else {}
     found = _by_path(original, target, files, mounts) if into else _by_name(target, files, mounts)
-    there = target_at(view, target.name, target.service, place)
     spec = _as_dumped(target.spec, dump, is_own=not into)
     dumped = sorted(name for name, mount in mounts.items() if dumped_files(spec, mount.source))
     absent = [name for name in mounts if name not in found and not _has_data(view, node, name)]
+    there = target_at(view, target.name, target.service, place)
     if dump is not None:
         _check_dump(view, there, node, has_volumes=bool(dumped), force=force)
     formers = _former_ids(view, target, node, mounts)
@@ -160,7 +160,6 @@ def plan_restore(
         volumes,
         dump,
         unused_id(view, node.id, chosen[0].series.name, chosen[0].backup.at_ns),
-        load_limit_ns=max(limits.backup_time_limit_ns, spec.backup.time_limit_ns if spec.backup else 0),
         service=target.name,
         database="" if command or dump is None else spec.backup_database,
         ends_load=not dumped or any(each.is_dumped for each in volumes),
@@ -168,7 +167,6 @@ def plan_restore(
     )
     if into:
         plan = _with_storage(plan, original, target, loads_outside=dump is not None and not dumped)
-        check_no_shared_storage(plan, {})
     check_node(view, plan, force=force)
     return _with_load(view, plan, spec)._replace(warnings=_warnings(plan, spec, absent))
 
@@ -181,8 +179,10 @@ def _former_ids(view: View, target: RestoreTarget, node: Node, mounts: Mapping[s
 
 def _with_load(view: View, plan: RestorePlan, spec: ServiceSpec) -> RestorePlan:
     """Add to a plan how its dump is loaded, if it has one."""
+    limit_ns = max(limits.backup_time_limit_ns, spec.backup.time_limit_ns if spec.backup else 0)
     overwritten = overwrite_warnings(spec, has_volumes=any(each.is_dumped for each in plan.volumes))
     plan = plan._replace(open_way=open_way(view, spec), overwrites=plan.dump is not None and any(overwritten))
+    plan = plan._replace(load_limit_ns=limit_ns)
     if not plan.database:
         return plan
     kind, _, path = plan.database.partition(":")
@@ -310,7 +310,9 @@ def _with_storage(
     touched = {each.name for each in plan.volumes} | storage(e.mount for e in plan.volumes if e.mount)
     if loads_outside:
         touched |= storage(each for each in target.spec.task.container.mounts if not each.read_only)
-    return plan._replace(original=original.name, of_original=theirs, touched=touched)
+    plan = plan._replace(original=original.name, of_original=theirs, touched=touched)
+    check_no_shared_storage(plan, {})
+    return plan
 
 
 def check_no_shared_storage(plan: RestorePlan, devices: Mapping[str, str]) -> None:

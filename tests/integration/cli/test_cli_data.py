@@ -63,7 +63,7 @@ def test_starting_empty_says_where_the_data_is(cluster: FakeCluster, flag: str) 
         "the task to wait", lambda: "waits for its data" in str(listed(cluster, "service", "ps", "db"))
     )
     said = covey(cluster, "service", "start", "--empty", flag, "db.1")[1]
-    assert ("pgdata" in said, said.count("(covey volume use pgdata --node w1)")) == (True, flag == "--quiet")
+    assert ("pgdata" in said, said.count("(covey restore db --from w1)")) == (True, flag == "--quiet")
     assert (
         "no task of service db is waiting" in covey(cluster, "service", "start", "--empty", "db", code=1)[1]
     )
