@@ -66,6 +66,20 @@ def test_a_service_goes_to_its_standby_by_a_move_and_after_a_loss(dev: DevCluste
     assert until_writing(dev, "w1")[: len(promised)] == promised != []
     assert (dev.paths.volumes("w1") / "files/data/photo").exists()
 
+    warning = "db: another copy may have writes that it lacks"
+    assert warning not in dev.covey("cluster", "status")
+    dev.power_on()
+    dev.until("the unsent writes", lambda: warning in dev.covey("cluster", "status"))
+    until_sent(dev)
+    listed = dev.call(lambda client: client.list_known_copies(["rows"]))
+    assert [(each.kind, each.mark and each.mark.generation) for each in listed if not each.is_covered] == [
+        ("current", None),
+        ("trash", 0),
+    ]
+    assert (listed[1].kind, listed[1].mark.generation) == ("standby", 1)
+    output_of(dev, "trash", "rm", *set(re.findall(r"covey trash rm (\w+)", dev.covey("cluster", "status"))))
+    dev.until("no warning", lambda: warning not in dev.covey("cluster", "status"))
+
 
 @pytest.mark.campaign
 def test_unsent_writes_can_be_restored_when_the_node_returns(dev: DevCluster) -> None:

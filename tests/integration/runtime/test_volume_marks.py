@@ -17,7 +17,7 @@ from covey.errors import FailedPrecondition, Unavailable
 from covey.model.assignments import ReportedTrash, ReportedVolume, VolumeVerdict
 from covey.model.objects import Retirement, Volume, VolumeMark
 from covey.model.states import VolumeFault, VolumeState
-from covey.model.volume_marks import mark_of
+from covey.model.volume_marks import SNAPSHOT_STEP, mark_of
 from covey.v1 import objects_pb2
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.volumes_pb2 import BackUpVolume, CreateVolume, RemoveVolumes
@@ -224,10 +224,13 @@ async def test_restored_files_are_above_the_disk_the_record_and_the_series(a: Co
     assert (await mark(a), await faults(a)) == (VolumeMark("one", 3, 51), [])
     with pytest.raises(FailedPrecondition, match="just been restored"):
         await volumes.require_marks({"db": mark_of(volume)})
+    (replaced,) = await entries(a)
     await volumes.revert("db", (await volumes.set_aside(["db"]))[0].id, None)
     assert await mark(a) == VolumeMark("one", 4, 52)
+    assert (await volumes.report()).volumes[0].source == replaced.mark is not None
     await volumes.restore("db", pieces(ARCHIVE), None, mark=VolumeMark("other", 1, 99))
     assert await mark(a) == VolumeMark("other", 5, 100)
+    assert (await volumes.report()).volumes[0].source is None
     assert {each.volume_id for each in await entries(a)} == {"one"}
 
 
@@ -338,10 +341,10 @@ async def test_a_volume_with_options_is_retired_in_place(a: ContainerBed, tmp_pa
 async def test_moved_and_promoted_files_get_the_mark_of_the_call(a: ContainerBed, b: ContainerBed) -> None:
     volume = await written(a, "1")
     await make_pass(a, b)
-    assert (await b.runtime.standbys.read(["db"]))[0].stamp_ns == volume.stamp + 1
+    assert (await b.runtime.standbys.read(["db"]))[0].stamp_ns == volume.stamp + SNAPSHOT_STEP
     request = pb.PromoteStandbys(names=["db"], marks={"db": message(replace(volume, generation=1))})
     await call_bed(b, promote_standbys=request)
-    assert await mark(b) == VolumeMark("one", 1, volume.stamp + 1)
+    assert await mark(b) == VolumeMark("one", 1, volume.stamp + SNAPSHOT_STEP)
     tell(b, retired(replace(SUCCESSOR, origin="one")))  # the switch was cancelled
     assert (await b.runtime.volumes.report()).retired_ids == ("two",)
     assert (await trashed(b), (volumes_of(b) / "db").exists()) == ([], False)
