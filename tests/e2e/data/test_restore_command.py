@@ -1,6 +1,7 @@
 """`covey restore` brings back each kind of copy. However it is interrupted, the service runs on the files that it had."""
 
 import os
+import pty
 import re
 import signal
 import subprocess
@@ -11,6 +12,8 @@ from pathlib import Path
 
 import pytest
 
+from covey.model.names import node_name
+from covey.model.states import TaskState
 from devcluster import cluster, nodes, queries
 from tests.support.clusters.btrfs_cluster import btrfs_cluster
 from tests.support.clusters.dev_cluster import DevCluster
@@ -48,13 +51,15 @@ def root(dev: DevCluster, tmp_path: Path) -> Iterator[Path]:
 
 
 @contextmanager
-def restoring(dev: DevCluster, *arguments: str, manager: str = "m1") -> Iterator["subprocess.Popen[str]"]:
+def restoring(
+    dev: DevCluster, *arguments: str, manager: str = "m1", stdin: int = subprocess.DEVNULL
+) -> Iterator["subprocess.Popen[str]"]:
     argv, env = [sys.executable, "-m", "cli", "restore", *arguments], cluster.exports(dev.paths, manager)
     print("\n$ covey restore", *arguments)  # shown if the test fails
     with subprocess.Popen(
         argv,
         env=os.environ | env,
-        stdin=subprocess.DEVNULL,
+        stdin=stdin,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
@@ -99,9 +104,15 @@ def until_it_has(dev: DevCluster, text: str, node: str = "w1") -> None:
             service.stopped or service.unloaded or (service.restore and not service.restore.has_ended)
         )
 
+    def serving_nodes() -> list[str]:
+        """The last task on a node that is down also counts as running."""
+        names = {each.id: node_name(each) for each in dev.call(lambda client: client.nodes())}
+        wanted = (each for each in dev.call(lambda client: client.tasks()) if each.desired_state.wants_up)
+        return [names[each.node_id] for each in wanted if each.status.state is TaskState.RUNNING]
+
     dev.until("the end of the restore", is_at_rest, 120)
-    dev.until_ready("app")
-    assert (shell(dev, "cat /a/rows /b/rows").split(), dev.spread("app")) == ([text, text], {node: 1})
+    dev.until(f"its task on {node}", lambda: serving_nodes() == [node], 120)
+    assert shell(dev, "cat /a/rows /b/rows").split() == [text, text]
 
 
 def create_saved(dev: DevCluster, *options: str, program: tuple[str, ...] = ()) -> None:
@@ -195,8 +206,22 @@ def test_the_data_stays_once_it_is_restored(dev: DevCluster, root: Path, tmp_pat
 
 
 @pytest.mark.campaign
-def test_a_backup_that_does_not_open_stops_nothing(dev: DevCluster, root: Path) -> None:
+def test_only_a_confirmed_plan_whose_backup_opens_stops_the_service(dev: DevCluster, root: Path) -> None:
+    def answer(word: bytes, code: int) -> str:
+        ours, theirs = pty.openpty()
+        with open(ours, "wb", 0) as keys, open(theirs, "rb", 0):
+            keys.write(word + b"\n")
+            with restoring(dev, "app", "--from", "backup", stdin=theirs) as running:
+                return ended(running, code)
+
     create_saved(dev, ON_W1)
+    tasks = dev.running("app")
+    assert "This is only a plan" in restore(dev, "app", "--from", "backup", "--plan")
+    assert "nothing was restored" in answer(b"n", 1)
+    assert dev.running("app") == tasks
+    assert answer(b"y", 0).count("Plan for app.1") == 1
+    until_it_has(dev, "old")
+
     tasks = dev.running("app")
     for pack in root.glob("app.1.photos.*/index/*"):
         pack.write_bytes(b"garbage" + pack.read_bytes()[7:])
