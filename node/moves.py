@@ -1,5 +1,8 @@
 """What coveyd does when its host has another address or name, or its managers have moved: by itself, or for
 `covey node set-address`.
+
+A new host name renames the node, unless `node-name` is set, and restarts Covey's processes. Containers keep running,
+unless a constraint requires the old name. A data path address that is gone is treated like the advertised one.
 """
 
 # shell: looks at the host at intervals, and restarts the processes that have its addresses

@@ -6,6 +6,13 @@
 
 The managers also hold tasks back, but only for a time, and only as far as they know what runs. A task only ever waits
 for one that has started, and that one waits for no other. So there is no cycle.
+
+A task runs a server if its command or entry point says so, through shell scripts and launchers such as `gosu`, or if it
+has the service, or the image, command and variables, of a server that has the files. A running one is also judged by
+its processes. Its files are its data directory, or all writable mounts if that is not known. So it waits needlessly if
+only a configuration file gives each server another directory of a common volume. With `exclusive`, they are all its
+writable mounts, or only those with the slot in their names if it has such. Without files yet, the second server starts
+if there are none 4 seconds after the first one's process has appeared, or 2 minutes after its start.
 """
 
 import hashlib

@@ -1,4 +1,11 @@
-"""The interface to the trash of a node, the order in which its entries are deleted, and which are reported."""
+"""The interface to the trash of a node, the order in which its entries are deleted, and which are reported.
+
+For space, files to which no task has had write access since a restore go first. Then follow the files of containers,
+anonymous volumes, replaced files and named volumes. An entry is spared if the others that must go free enough. Inodes
+count as well as bytes. A disk is almost full below 256 MiB or a sixteenth of its size, whichever is smaller. Above the
+limit for a kind, the service with the most entries loses its oldest. Docker's events call these deletions
+`remove-from-trash` and `remove-set-aside`.
+"""
 
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence

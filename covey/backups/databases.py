@@ -2,6 +2,28 @@
 
 To add a database, add an entry to `DATABASES` and a script to `scripts/`.
 `scripts/common.sh` says how a script is called.
+
+A dump that Covey has chosen gives way to the files for any omission, a replica or standby, settings by `ALTER SYSTEM`,
+`FLOAT` columns, other files in MongoDB's directory, or a missing password of the superuser. The manual has the limits
+that most users meet. The others:
+
+* All: `PGHOST` and the like are ignored. Backups and restores wait up to 5 minutes for the server. A `--command` waits
+  until a recognized server listens beyond loopback, since official images first run a temporary one.
+* PostgreSQL: tablespaces return to their paths, or to a new subdirectory if a bind mount there has another server's
+  files. In a dump of version 11 or older, an error skips the rest of its database. From version 17, the functions of
+  materialized views need their own `search_path`. `POSTGRES_USER` keeps its password if it needs one on the local
+  socket, or is no superuser in the dump. In a bind mount, other databases and users stay, as with MariaDB.
+* MariaDB: the dump has no time zone tables, which the image fills. Without root's password, databases are locked one by
+  one, the dump fails at another user's view, trigger, routine or event, and its load at a row above
+  `max_allowed_packet`.
+* MongoDB: the dump of a standalone server needs a writable `/tmp`. That of a replica set fails if a collection is
+  renamed meanwhile. A secondary can be dumped, but loads no dump. The dump of a single member initiates the set with
+  that member's address, or else with 127.0.0.1; a `hostname` of the service avoids that. The tools count towards the
+  task's memory limit, and connect to the command's `--port`, that of the socket in `/tmp`, or 27017.
+* Redis: an ACL file in `/data` is restored first, so the restore needs the password of that time. For a password in a
+  configuration file, the service also needs `REDIS_PASSWORD_FILE`.
+* SQLite: the dump fails if the file is missing, damaged, or locked for 5 minutes. A restore places the file before the
+  task starts, with its directory's owner. If no named volume has that directory, it loads into the running task.
 """
 
 import posixpath

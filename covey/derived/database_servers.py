@@ -4,6 +4,14 @@ A declaration, or a server program on that database's files, is certain, and may
 a path, or files alone are a guess, which may only change an order or cause a warning; otherwise backup tools would hold
 up their server. Refusing start-first with any volume would fail files that work, such as those with uploads. A lock on
 the directory would need a process that holds it across restarts of the agent.
+
+The evidence is certain if `--backup-database` names a server, if the volumes are `exclusive`, or if the node finds a
+database's files and the task runs its server program. An official image's name, a mount at or below a usual data
+directory, or the files alone are a guess. Only certain evidence makes a task wait for another slot or service, also on
+a file server. A guess changes the order of an update, the placement of replicas, and what commands warn of.
+
+The node looks up to three directories below each mount point and data directory. A folder that root may not read, as on
+NFS with `root_squash`, counts only together with the image's name or the path.
 """
 
 import re

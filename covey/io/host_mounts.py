@@ -5,6 +5,10 @@ the mount later, and a container that has bound the directory stays on it. No sy
 
 A look at a file server or an automount point may block without end. So links on them are not followed, and automounts are
 triggered by threads that can be left behind.
+
+Units with a `Condition...=` setting do not count. Symbolic links and the bind mounts of fstab are followed. A bind
+mount of a task also waits for the disks below its source, unless that is `/`, or the mount is not recursive, or has a
+slave or shared propagation.
 """
 
 import os

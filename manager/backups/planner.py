@@ -1,4 +1,10 @@
-"""Keeps a `BackupSeries` for each `BackupItem`, begins attempts when they are due, and records how they end."""
+"""Keeps a `BackupSeries` for each `BackupItem`, begins attempts when they are due, and records how they end.
+
+One backup makes up for all times that were missed. A task that is kept although unhealthy is still dumped. An export,
+move, import or revert of a volume interrupts its backup. A shared volume is saved once, unless all its services say
+`none`; services with schedules of their own each get a series. Dumps have a series for each node if the data is in a
+bind mount, and for each task if it is in an anonymous volume; then only those of the current task expire.
+"""
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence

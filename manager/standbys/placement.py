@@ -1,4 +1,11 @@
-"""The one rule for the node of a standby: it is up, could run the tasks, and has the disk space. Pure."""
+"""The one rule for the node of a standby: it is up, could run the tasks, and has the disk space. Pure.
+
+A node that no longer fits gets no more snapshots, and its standby is deleted once the new one is complete. The new copy
+begins at once after a switch for a loss, a drain that moves volumes, a copy that did not fit, the removal of the node,
+or its failure during the first copy; otherwise after ten minutes. It never begins for a planned reboot, or while the
+volume is lost or has gone back in time. A snapshot that fits on no node is sent again when there is more room, or after
+15 minutes.
+"""
 
 from collections.abc import Collection
 

@@ -8,6 +8,7 @@ import pytest
 
 from tests.apps import images, postgres_versions
 from tests.apps.app_cluster import DevAppCluster, own_cluster
+from tests.support.commands.pages import BLOCK, ROOT
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(1800)]
 
@@ -35,6 +36,12 @@ def dev() -> Iterator[DevAppCluster]:
     """One node."""
     with own_cluster(workers=0) as made:
         yield made
+
+
+def recipe() -> list[list[str]]:
+    page = (ROOT / "docs/how-to/recipes.md").read_text()
+    (text,) = (each["text"] for each in BLOCK.finditer(page) if Path(__file__).name in each["info"])
+    return [shlex.split(each, comments=True)[1:] for each in text.replace("\\\n", "").splitlines()]
 
 
 def test_the_printed_steps_lead_to_18_and_back(dev: DevAppCluster, tmp_path: Path) -> None:
@@ -71,6 +78,7 @@ def test_the_printed_steps_lead_to_18_and_back(dev: DevAppCluster, tmp_path: Pat
     ]
     steps = [shlex.split(each, comments=True)[1:] for each in lines if each.startswith("covey ")]
     assert steps[:2] == [["backup", "destination", "backups"], ["service", "stop", "shop_app"]]
+    assert steps[1:] == recipe()
     for step in steps:
         run(*step)
     assert state() == "18|1000"

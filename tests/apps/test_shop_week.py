@@ -109,10 +109,10 @@ def restore(shop: Shop) -> None:
     shop.covey("backup", "ls")
     shop.sql("DELETE FROM shop_order")
     shop.covey("exec", "shop_web.1", "sh", "-c", "rm /srv/uploads/*")
-    shop.covey("service", "stop", "shop_nginx", "shop_web", "shop_worker", "shop_db")
-    shop.covey("backup", "restore", "--force", "shop_db")
-    shop.covey("backup", "restore", "--force", "shop_web.1")
-    shop.covey("service", "start", "shop_worker", "shop_web", "shop_nginx")
+    shop.covey("service", "stop", "shop_nginx", "shop_web", "shop_worker")
+    shop.covey("restore", "shop_db", "--from", "backup")
+    shop.covey("restore", "shop_web", "--from", "backup")
+    shop.covey("service", "start", "shop_worker", "shop_nginx")
     shop.dev.until("an order", shop.order)
 
 

@@ -17,7 +17,7 @@ from tests.support.hosts.workstation import use_index
 _BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 _PACKAGE = "asks-for-reboot"
 _VOLUMES = "/var/lib/covey/volumes"
-_GUIDE = ROOT / "docs/how-to/when-a-host-is-lost.md"
+_GUIDE = ROOT / "docs/how-to/recover.md"
 
 
 def leader(team: Team) -> Host:

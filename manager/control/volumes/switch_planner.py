@@ -6,6 +6,10 @@
 
 The record says which step is due, and each call is safe to repeat. So a new leader needs nothing that the last one knew.
 It does not matter here who has asked for a switch.
+
+Before the volumes have switched, the return of the old node or a cancellation ends the switch, and the loss of the
+standby's node fails it. Afterwards they stay switched, and only the remaining restores end or fail. A node that is up
+but does not answer is called again for two minutes. The same command then carries out what is left.
 """
 
 from collections.abc import Iterator

@@ -22,8 +22,12 @@ from tests.support.commands.pages import BLOCK, ROOT
 
 pytestmark = [pytest.mark.root, pytest.mark.campaign, pytest.mark.timeout(900)]
 
-PAGE = ROOT / "docs/how-to/recover-from-old-or-cloned-disks.md"
-ACCEPT, LEAVE = (shlex.split(block["text"])[1:] for block in BLOCK.finditer(PAGE.read_text()))
+PAGE = ROOT / "docs/how-to/recover.md"
+ACCEPT, LEAVE = (
+    shlex.split(block["text"])[1:]
+    for block in BLOCK.finditer(PAGE.read_text())
+    if Path(__file__).name in block["info"]
+)
 
 
 @pytest.fixture

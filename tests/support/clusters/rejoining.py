@@ -6,8 +6,12 @@ from devcluster import queries
 from tests.support.clusters.managers import SeveralManagers
 from tests.support.commands.pages import BLOCK, ROOT
 
-PAGE = ROOT / "docs/how-to/renew-expired-certificates.md"
-INFO, PRINT_JOIN, JOIN = (shlex.split(block["text"])[1:] for block in BLOCK.finditer(PAGE.read_text()))
+PAGE = ROOT / "docs/how-to/recover.md"
+INFO, PRINT_JOIN, JOIN = (
+    shlex.split(block["text"])[1:]
+    for block in BLOCK.finditer(PAGE.read_text())
+    if "test_expired_certificates" in block["info"]
+)
 
 
 def join_command(dev: SeveralManagers) -> list[str]:
