@@ -2,6 +2,7 @@
 
 Each name ends with its unit. Tuning (sizes of batches, pauses between retries) stands beside the code that uses it.
 Where Docker Swarm has the same constant, its value is the default here unless a comment says why not.
+The manual shows those that docs/reference/shown_limits.txt names.
 """
 
 # --- names and sizes ---------------------------------------------------------------------------------
@@ -543,7 +544,8 @@ write_scan_s = 2.0  # and so does one whose scan takes longer
 write_scan_wait_s = 5.0  # for all scans of a task, even if a disk hangs
 volume_report_wait_s = 120.0  # how long a command waits for a node to report a restored or removed volume
 volume_move_lease_ms = 20_000  # a move is called off if its command is silent for so long
-copy_moments_apart_ns = 2_000_000_000  # of two copies whose moments are closer, neither counts as newer
+copy_moments_apart_ns = 2_000_000_000  # of two copies without stamps that are closer, neither counts as newer
+volume_forks_max = 32  # the restores, switches after a loss and empty starts that a volume remembers
 ended_series_max = 1_000  # series without new backups whose newest backup the managers remember
 standby_interval_ns = 10_000_000_000  # between two snapshots for a standby, by default
 standby_interval_ns_min = 1_000_000_000  # the shortest interval that --standby takes

@@ -50,7 +50,9 @@ from manager.api.status.log_room import keeping_log_room
 from manager.api.status.status_server import StatusServer, status_client
 from manager.audit.cluster_audit_server import ClusterAuditServer
 from manager.backups.runner.backup_server import BackupServer
+from manager.backups.runner.node_files import NodeFiles
 from manager.backups.runner.series_server import SeriesServer
+from manager.backups.runner.service_restore_server import ServiceRestoreServer
 from manager.ca import AuthorityServer, join_token, rotate_token
 from manager.ca.own_certificate import OwnCertificate
 from manager.control.control_server import ControlServer
@@ -169,14 +171,7 @@ class _Manager:
         )
         self._cluster_images = ImageServer(store, self._node_calls, config.node_id, self._rng)
         self._standbys = StandbyServer(store, self._node_calls)
-        self._backups = SeriesServer(
-            store,
-            self._node_calls.call_for_manager,
-            self._cluster_images,
-            self._rng,
-            self._standbys.read_times,
-        )
-        self._switches = SwitchServer(store, self._standbys.leading_loop, self._backups.restore)
+        self._backups, self._switches, self._restores = self._data_servers()
         self._address_records = RecordServer(store, self._node_calls.call_for_manager)
         self._encryption = EncryptionServer(store, self._node_calls.call_for_manager, self._rng)
         self._status = self._status_server()
@@ -192,6 +187,13 @@ class _Manager:
         return Forwarding(
             self._store, self._leader, backend.staleness_ms, check, self._feed.hurry, backend.extra_wait_s
         )
+
+    def _data_servers(self) -> tuple[SeriesServer, SwitchServer, ServiceRestoreServer]:
+        store, standbys, call_node = self._store, self._standbys, self._node_calls.call_for_manager
+        backups = SeriesServer(store, call_node, self._cluster_images, self._rng, standbys.read_times)
+        files = NodeFiles(call_node, self._node_calls.call_with_input)
+        restores = ServiceRestoreServer(store, backups.access, files, standbys, self._rng)
+        return backups, SwitchServer(store, standbys.leading_loop, backups.restore), restores
 
     def _status_server(self) -> StatusServer:
         return StatusServer(
@@ -239,6 +241,7 @@ class _Manager:
             *self._encryption.bindings(),
             *self._standbys.bindings(),
             *self._switches.bindings(),
+            *self._restores.bindings(),
         ]
         bindings += autoscaling_bindings(
             lambda id: self._planner.autoscaler.explain(id) if self._planner else ()
@@ -364,6 +367,7 @@ class _Manager:
                 parts.create_task(self._backups.make_backups(), name="backups")
                 parts.create_task(self._standbys.keep_standbys(), name="standbys")
                 parts.create_task(self._switches.run(), name="switches")
+                parts.create_task(self._restores.run(), name="restores")
                 issuing = IssuingLoop(self._store, dispatcher.has_all_applied_ingress)
                 parts.create_task(issuing.run(), name="certificates of routes")
                 parts.create_task(self._address_records.run(), name="address records")

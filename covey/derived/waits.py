@@ -1,4 +1,15 @@
-"""Tells why a task waits for its data, for how long, and what a person can do. `covey.wording.waits` words it. Pure."""
+"""Tells why a task waits for its data, for how long, and what a person can do. `covey.wording.waits` words it. Pure.
+
+If the home cannot take the task, it waits. It stays on a silent node, or else is pending. A binding is *free* if it
+`may_start_empty`, or if it is unwritten, neither busy nor in doubt, and no assigned task mounts it. If the task cannot
+be placed otherwise, as few free bindings as possible get another volume, in the assignment's transaction.
+
+The wait is the service's `--data-wait`, else one that a person set for the cluster, else two minutes with `separate`,
+else unlimited. `separate` never shortens it for a database, a member, or a single replica's named volume. The longest
+wait of a binding's writers counts, or without any that of its readers; only these can be started empty, or a reader
+whose writers have no task. No wait runs while a task of the binding runs on a node that is up. None ends during a
+reboot, a condition, a mass silence or an operation, with a standby, or for a volume in doubt that has backups.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
@@ -42,7 +53,7 @@ from .bindings import (
 from .copy_advice import ways_back
 from .database_servers import Evidence, database_server
 from .doubts import likeliest_first, rivals
-from .lost_data import backups_of
+from .lost_data import backups_of, for_writer
 from .related import related
 from .wanted_volumes import WaitCause, Want, WantedVolumes, common_homes
 
@@ -340,7 +351,7 @@ def keeping_advice(waits: Waits, wait: WaitForData) -> Iterator[Advice]:
             if id != volume.home
         )
     if wait.cause not in (WaitCause.HOME, WaitCause.APART, WaitCause.MISSING, *ENDS_BY_ITSELF):
-        yield from (Advice(AdviceKind.USE, volume=e.name, node_id=e.home) for e in choices(waits, wait))
+        yield from _uses(waits, wait)
 
 
 def _moves(volume: Volume, others: Iterable[Volume]) -> Iterator[Advice]:
@@ -363,8 +374,12 @@ def choices(waits: Waits, wait: WaitForData) -> list[Volume]:
 
 def older_advice(waits: Waits, wait: WaitForData) -> list[Advice]:
     """Return the advice to accept the files of a volume that has gone back. Any other copy may be newer."""
-    found = choices(waits, wait) if wait.cause is WaitCause.MISSING else ()
-    return [Advice(AdviceKind.USE, volume=each.name, node_id=each.home) for each in found]
+    return _uses(waits, wait) if wait.cause is WaitCause.MISSING else []
+
+
+def _uses(waits: Waits, wait: WaitForData) -> list[Advice]:
+    found = (Advice(AdviceKind.USE, volume=each.name, node_id=each.home) for each in choices(waits, wait))
+    return [for_writer(waits.view, each, wait.volume) for each in found]
 
 
 def empty_advice(waits: Waits, wait: WaitForData) -> list[Advice]:

@@ -680,6 +680,73 @@ class Maintenance(Part, frozen=True):
     allow_from: tuple[str, ...] = ()
 
 
+class Advice(Part, frozen=True):
+    """Something that a person can do about a volume. `covey.wording.advice` words it, and explains the fields."""
+
+    kind: AdviceKind = AdviceKind.START_NODE
+    service: str = ""
+    slot: str = ""
+    volume: str = ""
+    node_id: str = ""
+    source: str = ""
+    to_node_id: str = ""
+    force: bool = False
+    stop: tuple[str, ...] = ()
+    options: str = ""
+
+
+class EarlierFiles(Part, frozen=True):
+    """What a volume had when a restore began. `generation` and `last_aside_id` are those of its directory at `home`.
+
+    `is_kept`: the node sets these files aside. `may_stay`: it had none, and is usable with the new ones alone.
+    If the new ones are an entry of that node's trash (`is_from_trash`), an undo puts them back, and may have to pin them
+    (`pins_copy`). `reverted_from` is the generation that it had when the node was asked for the earlier files.
+    """
+
+    volume_id: str = ""
+    name: str = ""
+    home: str = ""
+    generation: int = 0
+    last_aside_id: int = 0
+    is_written: bool = False
+    is_kept: bool = False
+    may_stay: bool = False
+    reverted_from: int = 0
+    pins_copy: bool = False
+    is_from_trash: bool = False
+
+
+class UnpackedFiles(Part, frozen=True):
+    """A directory that a restore makes on a node, and that goes to the trash unless the service gets it."""
+
+    node_id: str = ""
+    name: str = ""
+    is_pinned: bool = False
+
+
+class ServiceRestore(Part, frozen=True):
+    """What the leader needs to undo a `covey restore` of the slot at `place`, and once it `has_ended`, its outcome.
+
+    Its present part writes the `volumes` on the node `node_id`. `again` repeats it. `dumps_loaded` is the service's
+    count before. `was_closed`: an earlier restore had left the slot so. `has_overwritten`: its dump is being loaded
+    over data that is not set aside. Unless it `is_done`, `outcome` says what the service has instead.
+    """
+
+    id: str = ""
+    place: str = ""
+    node_id: str = ""
+    volumes: tuple[EarlierFiles, ...] = ()
+    unpacked: tuple[UnpackedFiles, ...] = ()
+    again: Advice | None = None
+    dumps_loaded: int = 0
+    was_stopped: bool = False
+    was_closed: bool = False
+    has_overwritten: bool = False
+    has_ended: bool = False
+    is_done: bool = False
+    outcome: str = ""
+
+
 class Service(Part, frozen=True):
     """A service. What was last asked for is in its current revision; during a `trial`, the stable one serves.
 
@@ -744,6 +811,7 @@ class Service(Part, frozen=True):
     """A restart for a dependency's older data waits for an obstacle to pass. It is for tasks from before this time."""
     stopped_for: Annotated[str, Option(since=9)] = ""
     """The id of the restore that has stopped it, and after which it starts again."""
+    restore: Annotated[ServiceRestore | None, Option(since=9)] = None
     newer_image: Annotated[NewerImage | None, Option(since=9)] = None
     maintenance: Annotated[Maintenance | None, Option(since=9)] = None
     """It is in no revision, so no deploy or rollback changes it."""
@@ -1140,25 +1208,11 @@ class Retirement(Part, frozen=True):
     is_permanent: Annotated[bool, Option(since=9)] = False
 
 
-class Advice(Part, frozen=True):
-    """Something that a person can do about a volume. `covey.wording.advice` words it, and explains the fields."""
-
-    kind: AdviceKind = AdviceKind.START_NODE
-    service: str = ""
-    slot: str = ""
-    volume: str = ""
-    node_id: str = ""
-    source: str = ""
-    to_node_id: str = ""
-    force: bool = False
-    stop: tuple[str, ...] = ()
-
-
 class VolumeOperation(Part, frozen=True):
     """What a volume is busy with. It puts files on the node `to_node_id`, which may be the home.
 
     A move is cancelled unless `renewals` keeps rising. Cancelling returns the volume to the state `before`. A person
-    has to `finish` or `undo` a restore that was interrupted.
+    has to `finish` or `undo` a restore that was interrupted, unless the leader can undo it (`ServiceRestore`).
     """
 
     id: str = ""
@@ -1168,6 +1222,31 @@ class VolumeOperation(Part, frozen=True):
     before: VolumeState = VolumeState.NEW
     finish: Advice | None = None
     undo: Advice | None = None
+
+
+class VolumeMark(Part, frozen=True):
+    """What a node stores beside the files of a volume, and what calls and backups say of one: see `Volume`."""
+
+    id: str = ""
+    generation: int = 0
+    stamp: int = 0
+
+
+class Fork(Part, frozen=True):
+    """Tasks have gone from the id and generation `left` to those of `to`: see `covey.model.volume_history`.
+
+    The new files were those of the copy `parent`, whose moment is `parent_ns`. It is None if their origin is not known,
+    or if the fork `is_empty`: an empty start. `backups` are those that were restored, as `SERIES:BACKUP`.
+    `discards`: a person has replaced files that could be reached.
+    """
+
+    to: VolumeMark = VolumeMark()
+    left: VolumeMark = VolumeMark()
+    parent: VolumeMark | None = None
+    parent_ns: int = 0
+    backups: tuple[str, ...] = ()
+    discards: bool = False
+    is_empty: bool = False
 
 
 class VolumeStandby(Part, frozen=True):
@@ -1187,7 +1266,9 @@ class VolumeStandby(Part, frozen=True):
     leaves_at_ns: int = 0
     """While its node has an obstacle: from when another node is to get it."""
     replaced_ns: int = 0
-    """When a user replaced the volume's files, until it has the new ones."""
+    """When a user replaced the volume's files under release 0.8.0, until it has the new ones."""
+    mark: VolumeMark | None = None
+    """That of its files at `equal_at_ns`."""
 
 
 class Volume(Part, frozen=True):
@@ -1228,6 +1309,12 @@ class Volume(Part, frozen=True):
     """The folder of its node, or `VOLUME:/PATH`, whose files it has. No task could write to either since the copy."""
     awaits_dump: bool = False
     """A restore has written it for a dump that is not loaded yet, and nothing has replaced its files since."""
+    forks: tuple[Fork, ...] = ()
+    """How it has come by its files, the oldest first. They include those of the volumes whose place it has taken."""
+    files: VolumeMark | None = None
+    """Of a directory that was left behind or has turned up: it is a copy of another volume, as of this mark."""
+    was_in_use: bool = False
+    """A task had it when its node fell silent, so it may have writes from after its last stamp."""
 
 
 class BindingUser(Part, frozen=True):
@@ -1349,6 +1436,8 @@ class SpareCopy(Part, frozen=True):
     is_permanent: bool = False
     is_leaving: bool = False
     volume_id: Annotated[str, Option(since=9)] = ""
+    mark: Annotated[VolumeMark | None, Option(since=9)] = None
+    """That of its files. What releases up to 0.8.0 have left has none."""
 
 
 class SwitchRestore(Part, frozen=True):
@@ -1592,14 +1681,6 @@ class RouteCertificate(Part, frozen=True):
     wildcard: Annotated[str, Option(since=5)] = ""
 
 
-class VolumeMark(Part, frozen=True):
-    """What a node stores beside the files of a volume, and what calls and backups say of one: see `Volume`."""
-
-    id: str = ""
-    generation: int = 0
-    stamp: int = 0
-
-
 class BackupSource(Part, frozen=True):
     """What a series of backups is of: a volume of a slot or, without `volume`, the dumps of its task.
 
@@ -1672,7 +1753,7 @@ class BackupSeries(Part, frozen=True):
     is_doubtful: Annotated[bool, Option(since=8)] = False
     """Its last good backup has the files of a database that was running, or of a copy that had gone back in time."""
     chosen_at_ns: Annotated[int, Option(since=8)] = 0
-    """Until its next good backup: the moment to which a restore has taken its data back. Later ones are replaced."""
+    """Until its next good backup: the moment to which a restore of release 0.8.0 has taken its data back."""
     chosen_id: Annotated[str, Option(since=8)] = ""
     """The backup of that restore, if it is of this series."""
     stamps: Annotated[tuple[VolumeMark, ...], Option(since=9)] = ()
@@ -1685,6 +1766,8 @@ class BackupSeries(Part, frozen=True):
     """Why it does not stand for its data now: the files are saved in place of the dump, or the dump in place of them."""
     unsaved: Annotated[BackupFinding | None, Option(since=9)] = None
     """Why its last backup lacks a database, with the remedy, and since when its backups do."""
+    good_marks: Annotated[tuple[VolumeMark, ...], Option(since=9)] = ()
+    """Those of its last good backup."""
 
 
 class SentProblem(Part, frozen=True):

@@ -546,7 +546,7 @@ class Hold(_message.Message):
     def __init__(self, dependencies: _Optional[_Iterable[_Union[ChangedDependency, _Mapping]]] = ..., first_revision: _Optional[int] = ..., serving_revision_id: _Optional[str] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files", "error_watch", "lost_data", "known_warnings", "rewind", "restart_round", "skipped_rollback", "loading_until_ns", "restart_owed_ns", "stopped_for", "maintenance", "newer_image")
+    __slots__ = ("id", "meta", "name", "revision_id", "previous_revision_id", "last_revision_number", "virtual_ips", "ports", "allocation_error", "update_status", "pending_delete", "stopped", "awaited", "hold", "unstarted", "leased", "schedule", "trial", "awaits_port", "job_timer", "suspended_by_deploy", "unloaded", "dumps_loaded", "ended", "last_deploy", "one_off", "unchecked", "left_files", "error_watch", "lost_data", "known_warnings", "rewind", "restart_round", "skipped_rollback", "loading_until_ns", "restart_owed_ns", "stopped_for", "restore", "maintenance", "newer_image")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -584,6 +584,7 @@ class Service(_message.Message):
     LOADING_UNTIL_NS_FIELD_NUMBER: _ClassVar[int]
     RESTART_OWED_NS_FIELD_NUMBER: _ClassVar[int]
     STOPPED_FOR_FIELD_NUMBER: _ClassVar[int]
+    RESTORE_FIELD_NUMBER: _ClassVar[int]
     MAINTENANCE_FIELD_NUMBER: _ClassVar[int]
     NEWER_IMAGE_FIELD_NUMBER: _ClassVar[int]
     id: str
@@ -623,9 +624,76 @@ class Service(_message.Message):
     loading_until_ns: int
     restart_owed_ns: int
     stopped_for: str
+    restore: ServiceRestore
     maintenance: Maintenance
     newer_image: NewerImage
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ..., error_watch: _Optional[_Union[ErrorWatch, _Mapping]] = ..., lost_data: _Optional[_Iterable[_Union[LostData, _Mapping]]] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rewind: _Optional[_Union[DataRewind, _Mapping]] = ..., restart_round: _Optional[int] = ..., skipped_rollback: _Optional[_Union[SkippedRollback, _Mapping]] = ..., loading_until_ns: _Optional[int] = ..., restart_owed_ns: _Optional[int] = ..., stopped_for: _Optional[str] = ..., maintenance: _Optional[_Union[Maintenance, _Mapping]] = ..., newer_image: _Optional[_Union[NewerImage, _Mapping]] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., revision_id: _Optional[str] = ..., previous_revision_id: _Optional[str] = ..., last_revision_number: _Optional[int] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIp, _Mapping]]] = ..., ports: _Optional[_Iterable[_Union[_specs_pb2.PortConfig, _Mapping]]] = ..., allocation_error: _Optional[str] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., stopped: _Optional[bool] = ..., awaited: _Optional[_Iterable[_Union[_specs_pb2.Dependency, _Mapping]]] = ..., hold: _Optional[_Union[Hold, _Mapping]] = ..., unstarted: _Optional[bool] = ..., leased: _Optional[bool] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., awaits_port: _Optional[bool] = ..., job_timer: _Optional[_Union[JobTimer, _Mapping]] = ..., suspended_by_deploy: _Optional[bool] = ..., unloaded: _Optional[_Iterable[str]] = ..., dumps_loaded: _Optional[int] = ..., ended: _Optional[bool] = ..., last_deploy: _Optional[_Union[LastDeploy, _Mapping]] = ..., one_off: _Optional[bool] = ..., unchecked: _Optional[_Iterable[str]] = ..., left_files: _Optional[_Iterable[_Union[MountedStorage, _Mapping]]] = ..., error_watch: _Optional[_Union[ErrorWatch, _Mapping]] = ..., lost_data: _Optional[_Iterable[_Union[LostData, _Mapping]]] = ..., known_warnings: _Optional[_Iterable[str]] = ..., rewind: _Optional[_Union[DataRewind, _Mapping]] = ..., restart_round: _Optional[int] = ..., skipped_rollback: _Optional[_Union[SkippedRollback, _Mapping]] = ..., loading_until_ns: _Optional[int] = ..., restart_owed_ns: _Optional[int] = ..., stopped_for: _Optional[str] = ..., restore: _Optional[_Union[ServiceRestore, _Mapping]] = ..., maintenance: _Optional[_Union[Maintenance, _Mapping]] = ..., newer_image: _Optional[_Union[NewerImage, _Mapping]] = ...) -> None: ...
+
+class EarlierFiles(_message.Message):
+    __slots__ = ("volume_id", "name", "home", "generation", "last_aside_id", "is_written", "is_kept", "may_stay", "reverted_from", "pins_copy", "is_from_trash")
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    HOME_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    LAST_ASIDE_ID_FIELD_NUMBER: _ClassVar[int]
+    IS_WRITTEN_FIELD_NUMBER: _ClassVar[int]
+    IS_KEPT_FIELD_NUMBER: _ClassVar[int]
+    MAY_STAY_FIELD_NUMBER: _ClassVar[int]
+    REVERTED_FROM_FIELD_NUMBER: _ClassVar[int]
+    PINS_COPY_FIELD_NUMBER: _ClassVar[int]
+    IS_FROM_TRASH_FIELD_NUMBER: _ClassVar[int]
+    volume_id: str
+    name: str
+    home: str
+    generation: int
+    last_aside_id: int
+    is_written: bool
+    is_kept: bool
+    may_stay: bool
+    reverted_from: int
+    pins_copy: bool
+    is_from_trash: bool
+    def __init__(self, volume_id: _Optional[str] = ..., name: _Optional[str] = ..., home: _Optional[str] = ..., generation: _Optional[int] = ..., last_aside_id: _Optional[int] = ..., is_written: _Optional[bool] = ..., is_kept: _Optional[bool] = ..., may_stay: _Optional[bool] = ..., reverted_from: _Optional[int] = ..., pins_copy: _Optional[bool] = ..., is_from_trash: _Optional[bool] = ...) -> None: ...
+
+class UnpackedFiles(_message.Message):
+    __slots__ = ("node_id", "name", "is_pinned")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    IS_PINNED_FIELD_NUMBER: _ClassVar[int]
+    node_id: str
+    name: str
+    is_pinned: bool
+    def __init__(self, node_id: _Optional[str] = ..., name: _Optional[str] = ..., is_pinned: _Optional[bool] = ...) -> None: ...
+
+class ServiceRestore(_message.Message):
+    __slots__ = ("id", "place", "node_id", "volumes", "unpacked", "again", "dumps_loaded", "was_stopped", "was_closed", "has_overwritten", "has_ended", "is_done", "outcome")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    PLACE_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    UNPACKED_FIELD_NUMBER: _ClassVar[int]
+    AGAIN_FIELD_NUMBER: _ClassVar[int]
+    DUMPS_LOADED_FIELD_NUMBER: _ClassVar[int]
+    WAS_STOPPED_FIELD_NUMBER: _ClassVar[int]
+    WAS_CLOSED_FIELD_NUMBER: _ClassVar[int]
+    HAS_OVERWRITTEN_FIELD_NUMBER: _ClassVar[int]
+    HAS_ENDED_FIELD_NUMBER: _ClassVar[int]
+    IS_DONE_FIELD_NUMBER: _ClassVar[int]
+    OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    place: str
+    node_id: str
+    volumes: _containers.RepeatedCompositeFieldContainer[EarlierFiles]
+    unpacked: _containers.RepeatedCompositeFieldContainer[UnpackedFiles]
+    again: Advice
+    dumps_loaded: int
+    was_stopped: bool
+    was_closed: bool
+    has_overwritten: bool
+    has_ended: bool
+    is_done: bool
+    outcome: str
+    def __init__(self, id: _Optional[str] = ..., place: _Optional[str] = ..., node_id: _Optional[str] = ..., volumes: _Optional[_Iterable[_Union[EarlierFiles, _Mapping]]] = ..., unpacked: _Optional[_Iterable[_Union[UnpackedFiles, _Mapping]]] = ..., again: _Optional[_Union[Advice, _Mapping]] = ..., dumps_loaded: _Optional[int] = ..., was_stopped: _Optional[bool] = ..., was_closed: _Optional[bool] = ..., has_overwritten: _Optional[bool] = ..., has_ended: _Optional[bool] = ..., is_done: _Optional[bool] = ..., outcome: _Optional[str] = ...) -> None: ...
 
 class NewerImage(_message.Message):
     __slots__ = ("image", "instead_of", "digest", "found_at_ns")
@@ -1310,7 +1378,7 @@ class Retirement(_message.Message):
     def __init__(self, unsent_since_ns: _Optional[int] = ..., pinned_for: _Optional[str] = ..., is_permanent: _Optional[bool] = ...) -> None: ...
 
 class Advice(_message.Message):
-    __slots__ = ("kind", "service", "slot", "volume", "node_id", "source", "to_node_id", "force", "stop")
+    __slots__ = ("kind", "service", "slot", "volume", "node_id", "source", "to_node_id", "force", "stop", "options")
     KIND_FIELD_NUMBER: _ClassVar[int]
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     SLOT_FIELD_NUMBER: _ClassVar[int]
@@ -1320,6 +1388,7 @@ class Advice(_message.Message):
     TO_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
     STOP_FIELD_NUMBER: _ClassVar[int]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
     kind: _types_pb2.AdviceKind
     service: str
     slot: str
@@ -1329,7 +1398,8 @@ class Advice(_message.Message):
     to_node_id: str
     force: bool
     stop: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, kind: _Optional[_Union[_types_pb2.AdviceKind, str]] = ..., service: _Optional[str] = ..., slot: _Optional[str] = ..., volume: _Optional[str] = ..., node_id: _Optional[str] = ..., source: _Optional[str] = ..., to_node_id: _Optional[str] = ..., force: _Optional[bool] = ..., stop: _Optional[_Iterable[str]] = ...) -> None: ...
+    options: str
+    def __init__(self, kind: _Optional[_Union[_types_pb2.AdviceKind, str]] = ..., service: _Optional[str] = ..., slot: _Optional[str] = ..., volume: _Optional[str] = ..., node_id: _Optional[str] = ..., source: _Optional[str] = ..., to_node_id: _Optional[str] = ..., force: _Optional[bool] = ..., stop: _Optional[_Iterable[str]] = ..., options: _Optional[str] = ...) -> None: ...
 
 class VolumeOperation(_message.Message):
     __slots__ = ("id", "kind", "to_node_id", "renewals", "before", "finish", "undo")
@@ -1350,7 +1420,7 @@ class VolumeOperation(_message.Message):
     def __init__(self, id: _Optional[str] = ..., kind: _Optional[_Union[_types_pb2.OperationKind, str]] = ..., to_node_id: _Optional[str] = ..., renewals: _Optional[int] = ..., before: _Optional[_Union[_types_pb2.VolumeState, str]] = ..., finish: _Optional[_Union[Advice, _Mapping]] = ..., undo: _Optional[_Union[Advice, _Mapping]] = ...) -> None: ...
 
 class VolumeStandby(_message.Message):
-    __slots__ = ("node_id", "equal_at_ns", "is_late", "fault", "no_room", "has_restarted", "leaves_at_ns", "replaced_ns")
+    __slots__ = ("node_id", "equal_at_ns", "is_late", "fault", "no_room", "has_restarted", "leaves_at_ns", "replaced_ns", "mark")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     EQUAL_AT_NS_FIELD_NUMBER: _ClassVar[int]
     IS_LATE_FIELD_NUMBER: _ClassVar[int]
@@ -1359,6 +1429,7 @@ class VolumeStandby(_message.Message):
     HAS_RESTARTED_FIELD_NUMBER: _ClassVar[int]
     LEAVES_AT_NS_FIELD_NUMBER: _ClassVar[int]
     REPLACED_NS_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     node_id: str
     equal_at_ns: int
     is_late: bool
@@ -1367,10 +1438,29 @@ class VolumeStandby(_message.Message):
     has_restarted: bool
     leaves_at_ns: int
     replaced_ns: int
-    def __init__(self, node_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., has_restarted: _Optional[bool] = ..., leaves_at_ns: _Optional[int] = ..., replaced_ns: _Optional[int] = ...) -> None: ...
+    mark: VolumeMark
+    def __init__(self, node_id: _Optional[str] = ..., equal_at_ns: _Optional[int] = ..., is_late: _Optional[bool] = ..., fault: _Optional[str] = ..., no_room: _Optional[str] = ..., has_restarted: _Optional[bool] = ..., leaves_at_ns: _Optional[int] = ..., replaced_ns: _Optional[int] = ..., mark: _Optional[_Union[VolumeMark, _Mapping]] = ...) -> None: ...
+
+class Fork(_message.Message):
+    __slots__ = ("to", "left", "parent", "parent_ns", "backups", "discards", "is_empty")
+    TO_FIELD_NUMBER: _ClassVar[int]
+    LEFT_FIELD_NUMBER: _ClassVar[int]
+    PARENT_FIELD_NUMBER: _ClassVar[int]
+    PARENT_NS_FIELD_NUMBER: _ClassVar[int]
+    BACKUPS_FIELD_NUMBER: _ClassVar[int]
+    DISCARDS_FIELD_NUMBER: _ClassVar[int]
+    IS_EMPTY_FIELD_NUMBER: _ClassVar[int]
+    to: VolumeMark
+    left: VolumeMark
+    parent: VolumeMark
+    parent_ns: int
+    backups: _containers.RepeatedScalarFieldContainer[str]
+    discards: bool
+    is_empty: bool
+    def __init__(self, to: _Optional[_Union[VolumeMark, _Mapping]] = ..., left: _Optional[_Union[VolumeMark, _Mapping]] = ..., parent: _Optional[_Union[VolumeMark, _Mapping]] = ..., parent_ns: _Optional[int] = ..., backups: _Optional[_Iterable[str]] = ..., discards: _Optional[bool] = ..., is_empty: _Optional[bool] = ...) -> None: ...
 
 class StoredVolume(_message.Message):
-    __slots__ = ("id", "meta", "name", "home", "home_name", "state", "fault", "generation", "stamp", "is_marked", "origin", "created_ns", "is_written", "is_remote", "stack", "operation", "standby", "retirement", "left_ns", "copied_from", "awaits_dump")
+    __slots__ = ("id", "meta", "name", "home", "home_name", "state", "fault", "generation", "stamp", "is_marked", "origin", "created_ns", "is_written", "is_remote", "stack", "operation", "standby", "retirement", "left_ns", "copied_from", "awaits_dump", "forks", "files", "was_in_use")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -1392,6 +1482,9 @@ class StoredVolume(_message.Message):
     LEFT_NS_FIELD_NUMBER: _ClassVar[int]
     COPIED_FROM_FIELD_NUMBER: _ClassVar[int]
     AWAITS_DUMP_FIELD_NUMBER: _ClassVar[int]
+    FORKS_FIELD_NUMBER: _ClassVar[int]
+    FILES_FIELD_NUMBER: _ClassVar[int]
+    WAS_IN_USE_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -1413,7 +1506,10 @@ class StoredVolume(_message.Message):
     left_ns: int
     copied_from: str
     awaits_dump: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., home: _Optional[str] = ..., home_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.VolumeState, str]] = ..., fault: _Optional[_Union[_types_pb2.VolumeFault, str]] = ..., generation: _Optional[int] = ..., stamp: _Optional[int] = ..., is_marked: _Optional[bool] = ..., origin: _Optional[str] = ..., created_ns: _Optional[int] = ..., is_written: _Optional[bool] = ..., is_remote: _Optional[bool] = ..., stack: _Optional[str] = ..., operation: _Optional[_Union[VolumeOperation, _Mapping]] = ..., standby: _Optional[_Union[VolumeStandby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ..., left_ns: _Optional[int] = ..., copied_from: _Optional[str] = ..., awaits_dump: _Optional[bool] = ...) -> None: ...
+    forks: _containers.RepeatedCompositeFieldContainer[Fork]
+    files: VolumeMark
+    was_in_use: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., home: _Optional[str] = ..., home_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.VolumeState, str]] = ..., fault: _Optional[_Union[_types_pb2.VolumeFault, str]] = ..., generation: _Optional[int] = ..., stamp: _Optional[int] = ..., is_marked: _Optional[bool] = ..., origin: _Optional[str] = ..., created_ns: _Optional[int] = ..., is_written: _Optional[bool] = ..., is_remote: _Optional[bool] = ..., stack: _Optional[str] = ..., operation: _Optional[_Union[VolumeOperation, _Mapping]] = ..., standby: _Optional[_Union[VolumeStandby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ..., left_ns: _Optional[int] = ..., copied_from: _Optional[str] = ..., awaits_dump: _Optional[bool] = ..., forks: _Optional[_Iterable[_Union[Fork, _Mapping]]] = ..., files: _Optional[_Union[VolumeMark, _Mapping]] = ..., was_in_use: _Optional[bool] = ...) -> None: ...
 
 class BindingUser(_message.Message):
     __slots__ = ("service", "target", "subpath")
@@ -1528,7 +1624,7 @@ class VolumeLocation(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., reported: _Optional[bool] = ..., used: _Optional[bool] = ..., shared: _Optional[bool] = ..., restored_ns: _Optional[int] = ..., superseded: _Optional[bool] = ..., restored_on: _Optional[str] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., left_by: _Optional[_Iterable[str]] = ..., former_claims: _Optional[_Iterable[_Union[VolumeClaim, _Mapping]]] = ..., leftover: _Optional[bool] = ..., moved_by: _Optional[str] = ..., borrowed: _Optional[bool] = ..., from_backup: _Optional[bool] = ..., unconfirmed: _Optional[bool] = ..., lineage: _Optional[str] = ..., generation: _Optional[int] = ..., emptied_ns: _Optional[int] = ..., lost: _Optional[bool] = ..., awaits_dump: _Optional[bool] = ..., unfinished_restore: _Optional[_Union[UnfinishedRestore, _Mapping]] = ..., former_lineage: _Optional[str] = ..., copied_from: _Optional[str] = ..., standby: _Optional[_Union[Standby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ..., created_ns: _Optional[int] = ..., left_ns: _Optional[int] = ..., gone_back: _Optional[bool] = ..., restored_to_ns: _Optional[int] = ...) -> None: ...
 
 class SpareCopy(_message.Message):
-    __slots__ = ("id", "meta", "name", "node_id", "entry_id", "files_ns", "removed_ns", "is_standby", "is_removed", "source_id", "pinned_for", "is_pinned", "is_permanent", "is_leaving", "volume_id")
+    __slots__ = ("id", "meta", "name", "node_id", "entry_id", "files_ns", "removed_ns", "is_standby", "is_removed", "source_id", "pinned_for", "is_pinned", "is_permanent", "is_leaving", "volume_id", "mark")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -1544,6 +1640,7 @@ class SpareCopy(_message.Message):
     IS_PERMANENT_FIELD_NUMBER: _ClassVar[int]
     IS_LEAVING_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -1559,7 +1656,8 @@ class SpareCopy(_message.Message):
     is_permanent: bool
     is_leaving: bool
     volume_id: str
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., entry_id: _Optional[str] = ..., files_ns: _Optional[int] = ..., removed_ns: _Optional[int] = ..., is_standby: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., source_id: _Optional[str] = ..., pinned_for: _Optional[str] = ..., is_pinned: _Optional[bool] = ..., is_permanent: _Optional[bool] = ..., is_leaving: _Optional[bool] = ..., volume_id: _Optional[str] = ...) -> None: ...
+    mark: VolumeMark
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., node_id: _Optional[str] = ..., entry_id: _Optional[str] = ..., files_ns: _Optional[int] = ..., removed_ns: _Optional[int] = ..., is_standby: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., source_id: _Optional[str] = ..., pinned_for: _Optional[str] = ..., is_pinned: _Optional[bool] = ..., is_permanent: _Optional[bool] = ..., is_leaving: _Optional[bool] = ..., volume_id: _Optional[str] = ..., mark: _Optional[_Union[VolumeMark, _Mapping]] = ...) -> None: ...
 
 class SwitchRestore(_message.Message):
     __slots__ = ("service", "place", "backups", "node_id", "force", "stop", "volumes", "attempts", "stopped", "has_ended", "error", "results", "notes", "warnings")
@@ -1745,7 +1843,7 @@ class BackupSource(_message.Message):
     def __init__(self, service: _Optional[str] = ..., place: _Optional[str] = ..., volume: _Optional[str] = ..., lineage: _Optional[str] = ...) -> None: ...
 
 class BackupSeries(_message.Message):
-    __slots__ = ("id", "meta", "source", "node_id", "address", "schedule", "owed_ns", "attempts", "finished", "wanted", "ends_by_ns", "failures", "error", "good_id", "good_at_ns", "checked_ns", "read_ns", "check_error", "damage", "shrinking", "restore_error", "warnings", "volumes", "has_ended", "is_removed", "is_partial", "is_doubtful", "chosen_at_ns", "chosen_id", "stamps", "gone_back", "basis", "skipped", "unsaved")
+    __slots__ = ("id", "meta", "source", "node_id", "address", "schedule", "owed_ns", "attempts", "finished", "wanted", "ends_by_ns", "failures", "error", "good_id", "good_at_ns", "checked_ns", "read_ns", "check_error", "damage", "shrinking", "restore_error", "warnings", "volumes", "has_ended", "is_removed", "is_partial", "is_doubtful", "chosen_at_ns", "chosen_id", "stamps", "gone_back", "basis", "skipped", "unsaved", "good_marks")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
@@ -1780,6 +1878,7 @@ class BackupSeries(_message.Message):
     BASIS_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
     UNSAVED_FIELD_NUMBER: _ClassVar[int]
+    GOOD_MARKS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     source: BackupSource
@@ -1814,7 +1913,8 @@ class BackupSeries(_message.Message):
     basis: str
     skipped: str
     unsaved: BackupFinding
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[BackupSource, _Mapping]] = ..., node_id: _Optional[str] = ..., address: _Optional[str] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., owed_ns: _Optional[int] = ..., attempts: _Optional[int] = ..., finished: _Optional[int] = ..., wanted: _Optional[int] = ..., ends_by_ns: _Optional[int] = ..., failures: _Optional[int] = ..., error: _Optional[str] = ..., good_id: _Optional[str] = ..., good_at_ns: _Optional[int] = ..., checked_ns: _Optional[int] = ..., read_ns: _Optional[int] = ..., check_error: _Optional[str] = ..., damage: _Optional[_Union[BackupFinding, _Mapping]] = ..., shrinking: _Optional[_Union[BackupFinding, _Mapping]] = ..., restore_error: _Optional[str] = ..., warnings: _Optional[_Union[BackupFinding, _Mapping]] = ..., volumes: _Optional[_Iterable[str]] = ..., has_ended: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_partial: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ..., chosen_at_ns: _Optional[int] = ..., chosen_id: _Optional[str] = ..., stamps: _Optional[_Iterable[_Union[VolumeMark, _Mapping]]] = ..., gone_back: _Optional[_Union[BackupFinding, _Mapping]] = ..., basis: _Optional[str] = ..., skipped: _Optional[str] = ..., unsaved: _Optional[_Union[BackupFinding, _Mapping]] = ...) -> None: ...
+    good_marks: _containers.RepeatedCompositeFieldContainer[VolumeMark]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[BackupSource, _Mapping]] = ..., node_id: _Optional[str] = ..., address: _Optional[str] = ..., schedule: _Optional[_Union[ScheduleState, _Mapping]] = ..., owed_ns: _Optional[int] = ..., attempts: _Optional[int] = ..., finished: _Optional[int] = ..., wanted: _Optional[int] = ..., ends_by_ns: _Optional[int] = ..., failures: _Optional[int] = ..., error: _Optional[str] = ..., good_id: _Optional[str] = ..., good_at_ns: _Optional[int] = ..., checked_ns: _Optional[int] = ..., read_ns: _Optional[int] = ..., check_error: _Optional[str] = ..., damage: _Optional[_Union[BackupFinding, _Mapping]] = ..., shrinking: _Optional[_Union[BackupFinding, _Mapping]] = ..., restore_error: _Optional[str] = ..., warnings: _Optional[_Union[BackupFinding, _Mapping]] = ..., volumes: _Optional[_Iterable[str]] = ..., has_ended: _Optional[bool] = ..., is_removed: _Optional[bool] = ..., is_partial: _Optional[bool] = ..., is_doubtful: _Optional[bool] = ..., chosen_at_ns: _Optional[int] = ..., chosen_id: _Optional[str] = ..., stamps: _Optional[_Iterable[_Union[VolumeMark, _Mapping]]] = ..., gone_back: _Optional[_Union[BackupFinding, _Mapping]] = ..., basis: _Optional[str] = ..., skipped: _Optional[str] = ..., unsaved: _Optional[_Union[BackupFinding, _Mapping]] = ..., good_marks: _Optional[_Iterable[_Union[VolumeMark, _Mapping]]] = ...) -> None: ...
 
 class BackupFinding(_message.Message):
     __slots__ = ("at_ns", "text", "backup_id")

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from covey.derived.copy_advice import best_ways, newer_copies, survivors
 from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
-from covey.derived.lost_data import backups_of, is_member, recover_advice
+from covey.derived.lost_data import backups_of, for_writer, is_member, recover_advice
 from covey.model.backups import moment_text
 from covey.model.names import listed
 from covey.model.objects import Advice, Volume
@@ -86,13 +86,13 @@ def shard_text(known: KnownCopies, service: str, slot: int, backup_at_ns: int) -
     )
 
 
-def newer_warnings(known: KnownCopies, others: Sequence[KnownCopy], taken: str, at_ns: int) -> list[str]:
-    """Name the copies that may be newer than the one that a recovery has `taken`, which is of the moment `at_ns`."""
+def newer_warnings(known: KnownCopies, others: Sequence[KnownCopy], taken: str, copy: KnownCopy) -> list[str]:
+    """Name the copies that may be newer than the `copy` that a recovery has `taken`, but are not better."""
     return [
-        f"volume {each.volume} has a copy that {'is' if each.at_ns else 'may be'} newer than {taken}"
+        f"volume {each.volume} has a copy that {'is' if each.at_ns or each.mark else 'may be'} newer than {taken}"
         f"{', but may be inconsistent' if each.is_doubtful else ''}; to go on with that instead, first "
         f"{way_back(known, each)}. After the recovery, `covey volume inspect {each.volume}` has the command"
-        for each in newer_copies(others, at_ns)
+        for each in newer_copies(others, copy)
     ]
 
 
@@ -103,7 +103,8 @@ def gone_back_words(known: KnownCopies, volume: Volume) -> tuple[str, str]:
         f"volume {volume.name} on node {names.shown(volume.home)} has older files than before, as after the return of "
         "an old disk; it gets no task, new standby or backup until you choose a copy"
     )
-    use = advice_command(Advice(AdviceKind.USE, volume=volume.name, node_id=volume.home), names)
+    advice = Advice(AdviceKind.USE, volume=volume.name, node_id=volume.home)
+    use = advice_command(for_writer(known.view, advice, volume), names)
     stay = f"keep its present files ({use})"
     if not (newer := ways_text(known, volume)):
         return cause, f"no other copy is known; mount the right disk if you have it, or {stay}"

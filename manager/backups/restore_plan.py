@@ -21,7 +21,7 @@ from covey.backups.selection import ChosenBackup
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import has_dump, time_text
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, Service, Volume
+from covey.model.objects import Node, Service, Volume, VolumeMark
 from covey.model.quantity import plural
 from covey.model.services.slot_key import is_global_place, slot_number
 from covey.model.specs import BackupPolicy, Mount, ServiceSpec
@@ -61,6 +61,8 @@ class RestoredVolume(NamedTuple):
     """Set if the dump is one of its files: `KIND:PATH`, as if the volume were mounted at `/`."""
     former_id: str = ""
     """The volume that the slot has at this mount, unless it stays with that on another node."""
+    parent: VolumeMark | None = None
+    """The mark of the files that it gets, if those are no backup."""
 
 
 class RestorePlan(NamedTuple):
@@ -93,6 +95,10 @@ class RestorePlan(NamedTuple):
     """For such a restore: the volumes and host paths that it may write to."""
     open_way: str = ""
     """How clients reach the slot even while it is unloaded; empty if they cannot."""
+    stops: bool = False
+    """Whether it stops the services that run on its volumes. One into another service always does."""
+    overwrites: bool = False
+    """Whether its dump is loaded over data that no node sets aside."""
 
     @property
     def chosen(self) -> list[ChosenBackup]:
@@ -114,7 +120,14 @@ class NodeHasData(FailedPrecondition):
 
 
 def plan_restore(
-    view: View, chosen: Sequence[ChosenBackup], node_text: str, command: str, *, force: bool, into: str = ""
+    view: View,
+    chosen: Sequence[ChosenBackup],
+    node_text: str,
+    command: str,
+    *,
+    force: bool,
+    into: str = "",
+    stops: bool = False,
 ) -> RestorePlan:
     """Plan the restore of what `choose_backups` has chosen, or refuse it. `into` names another service, or its slot."""
     source = chosen[0].series.source
@@ -129,19 +142,16 @@ def plan_restore(
     place = node.id if is_global_place(target.slot.place) else target.slot.place
     mounts = mounts_on(target.spec, place, node) if target.service else {}
     found = _by_path(original, target, files, mounts) if into else _by_name(target, files, mounts)
-    there = target_at(view, target.name, target.service, place)
     spec = _as_dumped(target.spec, dump, is_own=not into)
     dumped = sorted(name for name, mount in mounts.items() if dumped_files(spec, mount.source))
     absent = [name for name in mounts if name not in found and not _has_data(view, node, name)]
+    there = target_at(view, target.name, target.service, place)
     if dump is not None:
         _check_dump(view, there, node, has_volumes=bool(dumped), force=force)
-    former = {e.mount.source: e.volume.id for e in target.slot.bound if target.follows_to(view, node)}
-    formers = {name: former.get(mount.source, "") for name, mount in mounts.items()}
+    formers = _former_ids(view, target, node, mounts)
     volumes = [
-        RestoredVolume(
-            name, found.get(name), mounts.get(name), name in dumped, former_id=formers.get(name, "")
-        )
-        for name in (*found, *(sorted({*dumped, *absent} - set(found)) if dump else ()))
+        RestoredVolume(e, found.get(e), mounts.get(e), e in dumped, former_id=formers.get(e, ""))
+        for e in (*found, *(sorted({*dumped, *absent} - set(found)) if dump else ()))
     ]
     plan = RestorePlan(
         node,
@@ -150,21 +160,29 @@ def plan_restore(
         volumes,
         dump,
         unused_id(view, node.id, chosen[0].series.name, chosen[0].backup.at_ns),
-        load_limit_ns=max(limits.backup_time_limit_ns, spec.backup.time_limit_ns if spec.backup else 0),
         service=target.name,
         database="" if command or dump is None else spec.backup_database,
         ends_load=not dumped or any(each.is_dumped for each in volumes),
+        stops=stops,
     )
     if into:
         plan = _with_storage(plan, original, target, loads_outside=dump is not None and not dumped)
-        check_no_shared_storage(plan, {})
     check_node(view, plan, force=force)
     return _with_load(view, plan, spec)._replace(warnings=_warnings(plan, spec, absent))
 
 
+def _former_ids(view: View, target: RestoreTarget, node: Node, mounts: Mapping[str, Mount]) -> dict[str, str]:
+    """Map the names of the volumes on a node to those that the slot has at their mounts, if it follows to there."""
+    former = {e.mount.source: e.volume.id for e in target.slot.bound if target.follows_to(view, node)}
+    return {name: former.get(mount.source, "") for name, mount in mounts.items()}
+
+
 def _with_load(view: View, plan: RestorePlan, spec: ServiceSpec) -> RestorePlan:
     """Add to a plan how its dump is loaded, if it has one."""
-    plan = plan._replace(open_way=open_way(view, spec))
+    limit_ns = max(limits.backup_time_limit_ns, spec.backup.time_limit_ns if spec.backup else 0)
+    overwritten = overwrite_warnings(spec, has_volumes=any(each.is_dumped for each in plan.volumes))
+    plan = plan._replace(open_way=open_way(view, spec), overwrites=plan.dump is not None and any(overwritten))
+    plan = plan._replace(load_limit_ns=limit_ns)
     if not plan.database:
         return plan
     kind, _, path = plan.database.partition(":")
@@ -292,7 +310,9 @@ def _with_storage(
     touched = {each.name for each in plan.volumes} | storage(e.mount for e in plan.volumes if e.mount)
     if loads_outside:
         touched |= storage(each for each in target.spec.task.container.mounts if not each.read_only)
-    return plan._replace(original=original.name, of_original=theirs, touched=touched)
+    plan = plan._replace(original=original.name, of_original=theirs, touched=touched)
+    check_no_shared_storage(plan, {})
+    return plan
 
 
 def check_no_shared_storage(plan: RestorePlan, devices: Mapping[str, str]) -> None:
@@ -334,10 +354,11 @@ def _check_dump(view: View, target: RestoreTarget, node: Node, *, has_volumes: b
     if target.spec.mode.kind.job:
         raise FailedPrecondition(f"a dump is loaded by a task that keeps running, and {target.name} is a job")
     own = view.get(Node, slot.task.node_id) if slot.task and slot.task.desired_state.wants_up else None
-    if own is not None and own.status.keeps_tasks:
+    is_stopped = has_volumes and bool(slot.volumes)  # by the restore of its volumes
+    if own is not None and own.status.keeps_tasks and not is_stopped:
         raise FailedPrecondition(
             f"most workers stopped responding at once, so {target.shown} stays on node {node_name(own)} for now; check "
-            "the network, and try again when `covey cluster status` no longer says so, in a few minutes"
+            f"the network, or if that node is lost: covey node update --availability drain {node_name(own)}"
         )
     for other in target.nodes_in_use(view):
         if other.id != node.id:
@@ -377,7 +398,7 @@ def check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
             node,
             f"{listed(running)} {plural(len(running), 'runs', 'run')} on the data that would be replaced on {there}; "
             f"stop {plural(len(running), 'it', 'them')} first "
-            f"(`covey service stop {' '.join(running)}`), then restore with --force",
+            f"(`covey service stop {' '.join(running)}`), then restore{'' if force else ' with --force'}",
         )
     if not force and (filled := [e.name for e in present if has_data(e) and e.retirement is None]):
         # The message must not advise `backup run`. That would make a new newest backup, and could make the one that
@@ -393,14 +414,14 @@ def check_node(view: View, plan: RestorePlan, *, force: bool) -> None:
 
 def services_to_stop(view: View, plan: RestorePlan) -> list[Service]:
     """List the services that a restore stops while it writes their volumes, and then starts again."""
-    target = view.get(Service, plan.service_id) if plan.volumes else None
+    target = view.get(Service, plan.service_id) if plan.volumes and plan.original else None
     found = filter(None, (target, *_users(view, plan.node, {each.name for each in plan.volumes})))
     return list({e.id: e for e in found if _may_stop(view, plan, e) and not e.stopped}.values())
 
 
 def _may_stop(view: View, plan: RestorePlan, service: Service) -> bool:
-    """Only a restore into another service stops any, and never the original."""
-    return plan.original not in ("", service.name) and can_restart(view, service)
+    """A restore into another service never stops the original."""
+    return bool(plan.stops or plan.original) and plan.original != service.name and can_restart(view, service)
 
 
 def _users(view: View, node: Node, names: Collection[str]) -> Iterator[Service]:

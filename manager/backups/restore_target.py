@@ -258,19 +258,24 @@ def _empty_node(view: View, target: RestoreTarget, ready: Collection[Node], fill
             raise NoEmptyNode(
                 node,
                 f"{begin}, as each one that can run it has files in its volumes; node {node_name(node)} has an unused "
-                f"copy of {names}, which `--node {node_name(node)} --force` replaces",
+                f"copy of {names}, which `--node {node_name(node)}` replaces",
             )
     raise FailedPrecondition(
         f"{begin}, as other tasks have their data in its volumes on each one that can run it; add a node"
     )
 
 
-def _node_rank(view: View, target: RestoreTarget, node: Node) -> tuple[bool, int, int, int, str]:
-    """Return a node's sort key, to spread as the scheduler does: by slots of the service, volumes, and tasks."""
+def _node_rank(view: View, target: RestoreTarget, node: Node) -> tuple[bool, int, bool, int, int, str]:
+    """Return a node's sort key, to spread as the scheduler does: by slots of the service, volumes, and tasks.
+
+    Data that is to have a standby needs a node that takes snapshots.
+    """
     tasks = [each for each in view.find(Task, BY_NODE, node.id) if each.desired_state.wants_up]
     volumes = [
         e for e in view.find(Volume, BY_NODE, node.id) if has_data(e) and e.state is not VolumeState.OLD
     ]
     own = sum(target.name in services_of(b) for e in volumes for b in view.find(Binding, BY_BOUND, e.id))
     is_refused = node.description.feature_level < VOLUMES_SINCE
-    return is_refused, own, sum(not each.is_remote for each in volumes), len(tasks), node_name(node)
+    wants_standby = bool(target.spec.standby_ns) or any(each.standby for each in target.slot.volumes)
+    loses_standby = wants_standby and not node.description.takes_snapshots
+    return is_refused, own, loses_standby, sum(not e.is_remote for e in volumes), len(tasks), node_name(node)

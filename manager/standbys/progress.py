@@ -5,13 +5,13 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from covey.model.objects import Volume, VolumeStandby
+from covey.model.objects import Volume, VolumeMark, VolumeStandby
 from covey.model.standbys import StandbyStatus, late_after_ns, standby_node
 from covey.statemachine.backoff import doubled
 
 RETRY_MS, RETRY_MS_MAX = 1_000, 30_000  # after failed passes
 FAILURES_SHOWN = (
-    3  # failed passes after which a standby without a snapshot has a fault, although it is not late
+    3  # failed passes after which a first copy has a fault, a full disk counts, and a last pass is given up
 )
 FAULT_KEPT_MS = 60_000  # errors may differ each time, and each new text costs a log entry
 
@@ -26,11 +26,14 @@ class StandbyProgress:
     watched_since_ns: int
     snapshot_id: str = ""
     equal_at_ns: int | None = None
+    mark: VolumeMark | None = None
     stamp: int = 0
     due_ms: int = 0
     failures: int = 0
     error: str = ""
     error_since_ms: int = 0
+    is_disk_full: bool = False  # the last failure was for lack of space, on either node
+    has_last_pass: bool = False  # it has all that a removed service has written
     lacks_snapshot: bool = False  # the source has not made the last one that it was asked for
     needs_restart: bool = False
     source_has_standby: bool = False  # the source's own node holds a standby of this name
@@ -38,9 +41,15 @@ class StandbyProgress:
     no_other_node: str = ""
     lack_of_room: str | None = None  # until this leader has checked
 
-    def note_held(self, snapshot_id: str, equal_at_ns: int) -> None:
+    def note_held(self, snapshot_id: str, equal_at_ns: int, mark: VolumeMark | None = None) -> None:
         """The node has said what it has."""
-        self.snapshot_id, self.equal_at_ns = snapshot_id, equal_at_ns
+        self.snapshot_id, self.equal_at_ns, self.mark = snapshot_id, equal_at_ns, mark
+
+    def latest(self, stored: VolumeStandby) -> VolumeStandby:
+        """Return a standby with the time and the mark that this leader knows."""
+        if self.equal_at_ns is None:
+            return stored
+        return replace(stored, equal_at_ns=self.equal_at_ns, mark=self.mark)
 
     def note_snapshot(self) -> None:
         """The source has made a snapshot. If that had failed, its error is outdated, however long the copy takes."""
@@ -51,8 +60,9 @@ class StandbyProgress:
         """A pass is complete."""
         self.due_ms, self.failures, self.error, self.needs_restart = due_ms, 0, "", False
 
-    def note_failure(self, error: str, now_ms: int) -> None:
+    def note_failure(self, error: str, now_ms: int, *, is_disk_full: bool = False) -> None:
         """A pass has failed."""
+        self.is_disk_full = is_disk_full
         self.due_ms = now_ms + doubled(RETRY_MS, RETRY_MS_MAX, self.failures)
         self.failures += 1
         if self.failures <= FAILURES_SHOWN or now_ms - self.error_since_ms >= FAULT_KEPT_MS:
@@ -67,16 +77,18 @@ class StandbyProgress:
         equal_at_ns = stored.equal_at_ns if self.equal_at_ns is None else self.equal_at_ns
         is_known = self.equal_at_ns is not None and equal_at_ns > 0
         lag_ns = now_ns - (equal_at_ns if is_known else self.watched_since_ns)
-        is_late = lag_ns > late_after_ns(interval_ns) or (stored.is_late and not is_known)
+        is_stuck = is_known and self.is_disk_full and self.failures >= FAILURES_SHOWN  # waiting will not help
+        has_advanced = is_known and equal_at_ns != stored.equal_at_ns
+        is_late = lag_ns > late_after_ns(interval_ns) or is_stuck or (stored.is_late and not has_advanced)
         is_shown = is_late or (not equal_at_ns and (bool(pause) or self.failures >= FAILURES_SHOWN))
         state = replace(stored, is_late=is_late, fault=(pause or self.error) if is_shown else "")
         if self.lack_of_room is not None:
             state = replace(state, no_room=self.lack_of_room or self.image_error)
-        if equal_at_ns >= stored.replaced_ns:
+        if equal_at_ns >= stored.replaced_ns or self.mark:
             state = replace(state, replaced_ns=0)
         is_first = bool(equal_at_ns) != bool(stored.equal_at_ns)
         if state != stored or is_first or pause:  # during a pause, the list of copies needs the exact time
-            state = replace(state, equal_at_ns=equal_at_ns)
+            state = self.latest(state)
         return replace(state, has_restarted=False) if self.due_ms and not self.failures else state
 
     def status(
@@ -99,6 +111,7 @@ class StandbyProgress:
             fault=stored.fault or self.error,
             no_room=stored.no_room,
             no_other_node=self.no_other_node,
+            mark=self.latest(stored).mark if at_ns else None,
         )
 
 

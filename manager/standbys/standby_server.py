@@ -2,10 +2,12 @@
 
 # shell: handles a request
 
+import time
 from collections.abc import AsyncIterator, Sequence
 
 from covey.derived.known_copies import KnownCopies
 from covey.errors import NotLeader
+from covey.model.assignments import ReportedVolume
 from covey.model.standbys import StandbyStatus
 from covey.model.volume_moves import PlannedMove
 from covey.v1 import assignments_pb2
@@ -65,6 +67,10 @@ class StandbyServer:
         """Return what `switches.read_times` does. For the leader."""
         return await read_times(self._store, self.leading_loop(), moves) if moves else {}
 
+    async def promote(self, move: PlannedMove) -> tuple[ReportedVolume, ...]:
+        """Do as `switches.promote`. For the leader."""
+        return await promote(self._store, self.leading_loop(), move)
+
     async def _list(
         self, request: pb.ListStandbysRequest, caller: Caller
     ) -> AsyncIterator[pb.ListStandbysResponse]:
@@ -75,9 +81,8 @@ class StandbyServer:
         self, request: pb.ListKnownCopiesRequest, caller: Caller
     ) -> AsyncIterator[pb.ListKnownCopiesResponse]:
         standbys = self.leading_loop().statuses()
-        found = ((records.at_place(self._store, e.source_node_id, e.volume), e.equal_at_ns) for e in standbys)
-        equal_at = {volume.id: at_ns for volume, at_ns in found if volume is not None}
-        known = KnownCopies(self._store, equal_at)
+        found = ((records.at_place(self._store, e.source_node_id, e.volume), e) for e in standbys)
+        known = KnownCopies(self._store, {v.id: e for v, e in found if v is not None}, time.time_ns())
         # The leader does its other work between two pages.
         for names in split_pages(sorted(set(request.volumes)) or known.names()):
             for page in split_pages(

@@ -1,6 +1,6 @@
 """Plans the switches to standbys after a loss: which volumes go together, or why they cannot. Nothing is written."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -38,7 +38,12 @@ SWITCHING = "switching to a standby"
 
 
 def plan_switches(
-    view: View, node_id: str, equal_at: Mapping[str, int], without: Collection[str] = ()
+    view: View,
+    node_id: str,
+    equal_at: Mapping[str, int],
+    without: Collection[str] = (),
+    *,
+    is_chosen: bool = False,
 ) -> list[RecoverySwitch]:
     """Plan a switch for each set of a lost node's volumes that has complete standbys. The moves have no ids yet.
 
@@ -49,10 +54,10 @@ def plan_switches(
     for bundle in _standby_bundles(view, node_id, without):
         target = find_node(view, standby_node(bundle.sources[0]))
         at_ns = min(equal_at.get(each.name, 0) for each in bundle.sources)
-        move = replace(bundle.planned(target), equal_at_ns=at_ns)
+        move = replace(bundle.planned(target), equal_at_ns=at_ns, is_chosen=is_chosen)
         present = [each for each in bundle.slots if each.tasks]
         slots = tuple(sorted([each.name for each in present or bundle.slots] or _former_slots(view, bundle)))
-        warnings = tuple(_left_out(bundle, move, without))
+        warnings = (*_left_out(bundle, move, without), *_silence_warning(view, node_id, slots))
         switch = RecoverySwitch(move, slots, NodeNames(view.all(Node)).typed(target.id), "", warnings)
         try:
             if not at_ns:
@@ -68,6 +73,14 @@ def plan_switches(
             switch = replace(switch, late_ns=_late_ns(view, bundle, at_ns))
         found.append(switch)
     return found
+
+
+def _silence_warning(view: View, node_id: str, slots: Sequence[str]) -> Iterator[str]:
+    if (node := view.get(Node, node_id)) is not None and node.status.keeps_tasks:
+        yield (
+            f"most workers stopped responding at once, so the network may have failed, and {listed(slots)} may still "
+            f"run on {node_name(node)}"
+        )
 
 
 def _former_slots(view: View, bundle: VolumeBundle) -> set[str]:
@@ -146,7 +159,7 @@ def check_lost(view: View, move: PlannedMove) -> bool:
     if node is None or node.status.state is NodeState.DOWN:
         return True
     sources = filter(None, (records.at_place(view, node.id, name) for name in move.volumes))
-    if node.status.state is NodeState.READY and any(each.fault for each in sources):
+    if node.status.state is NodeState.READY and (move.is_chosen or any(each.fault for each in sources)):
         return False
     raise FailedPrecondition(
         f"node {node_name(node)} is not down, and its data is newer than the standby; to switch without a loss: "

@@ -1,5 +1,7 @@
 """A recovery takes the newest standby or backup, whatever has become of the service that made it."""
 
+import re
+
 import pytest
 from msgspec.structs import replace
 
@@ -70,14 +72,11 @@ def test_an_old_copy_is_advised_to_join_the_volumes_that_have_switched(cluster: 
     cluster.volume("a", "scratch", used=True)
     cluster.switch(cluster.recover().switches[0].move)
     cluster.run(3)
-    command = "(covey volume backup --node a scratch | covey volume restore --node b scratch)"
+    command = "(covey restore work --from a)"
     assert command in cluster.waiting(work)[0].status.err
     restore_archive(cluster, "b", "scratch")
     assert cluster.where(work) == ["b"]
-    assert (
-        command_of(cluster, "scratch", "old", "a")
-        == f"covey service stop work && {command[1:-1]} && covey service start work"
-    )
+    assert command_of(cluster, "scratch", "old", "a") == "covey restore work --from a"
 
 
 def test_the_standby_of_a_shared_volume_is_not_pinned_after_its_newer_backup_was_restored(
@@ -133,7 +132,7 @@ def _go_back(cluster: RenamingCluster, *, has_standby: bool) -> Backup:
     else:
         cluster.add("db", mount("data"))
     cluster.save()
-    (earlier,) = cluster.listed[0].backups
+    earlier = replace(cluster.listed[0].backups[0], id="0ea411e4")
     cluster.save()
     (series,) = cluster.listed
     cluster.listed = [replace(series, backups=(earlier, *series.backups))]
@@ -158,27 +157,18 @@ def test_a_recovery_takes_the_backup_that_the_user_has_gone_back_to(
     assert [(each.kind, each.is_removed) for each in rest] == [("standby", True)] * has_standby
 
 
-def test_a_standby_of_the_restored_files_counts_again(cluster: RenamingCluster) -> None:
-    _go_back(cluster, has_standby=True)
-    cluster.send()
-    cluster.lose()
-    assert ([each.warnings for each in cluster.recover().switches], cluster.recover().steps) == ([()], ())
-
-
-def test_a_standby_of_replaced_files_is_taken_with_a_warning_if_no_backup_can_be_read(
-    cluster: RenamingCluster,
-) -> None:
-    _go_back(cluster, has_standby=True)
+def test_a_standby_of_replaced_files_is_not_taken_if_no_backup_can_be_read(cluster: RenamingCluster) -> None:
+    earlier = _go_back(cluster, has_standby=True)
     cluster.lose()
     (switch,) = cluster.recover(unreadable="no answer").switches
-    assert "still has the files that a restore has replaced" in switch.warnings[-1]
+    assert re.search(f"has a better copy.*{earlier.id}.*covey node recover --replace db c", switch.skipped)
 
 
 def test_a_standby_of_replaced_files_is_listed_with_what_brings_those_back(cluster: RenamingCluster) -> None:
     _go_back(cluster, has_standby=True)
-    assert "covey volume revert --node c data" in command_of(cluster, "data", "standby", "b")
+    assert command_of(cluster, "data", "standby", "b") == "covey restore db --from standby"
     cluster.lose()
-    assert command_of(cluster, "data", "standby", "b") == "covey trash restore --node b data"
+    assert command_of(cluster, "data", "standby", "b") == "covey restore db --from standby"
 
 
 def test_a_task_that_waits_for_an_old_disk_is_not_advised_to_move_it(cluster: RenamingCluster) -> None:
@@ -190,13 +180,6 @@ def test_a_task_that_waits_for_an_old_disk_is_not_advised_to_move_it(cluster: Re
         cluster.run(3)
     hint = cluster.waiting(id)[0].status.err
     assert ("switch to the standby on b" in hint, "volume move" in hint) == (True, False)
-
-
-def test_after_a_revert_the_newest_backup_counts_again(cluster: RenamingCluster) -> None:
-    earlier = _go_back(cluster, has_standby=False)
-    cluster.restore_volume("c", "data")
-    cluster.lose()
-    assert cluster.recover().steps[0].backup_at_ns > earlier.at_ns
 
 
 def test_a_recovery_restores_no_backup_of_a_volume_that_is_intact(cluster: RenamingCluster) -> None:
@@ -354,7 +337,7 @@ def test_a_restore_by_the_new_name_names_the_backup_of_the_old_one(cluster: Rena
     cluster.save()
     cluster.drop(old)
     cluster.add("new", mount("data"), saved=False)
-    named = r"none; for volume data, .* covey backup restore --force old\.1\.data"
+    named = r"none; for volume data, .*covey restore new --from old\.1\.data"
     with pytest.raises(NotFound, match=named), naming_other_copies(cluster.tables, ["new.1"]):
         raise NotFound("none")
 
@@ -420,11 +403,10 @@ def test_a_backup_that_is_newer_than_the_standby_replaces_the_files_of_an_old_di
     id = cluster.covered("data", saved=True)
     cluster.save()
     command = command_of(cluster, "data", "backup")
-    restore = f"covey backup restore --force {cluster.listed[0].name}"
-    assert command.endswith(f" && covey service stop data && {restore} && covey service start data")
+    assert command == f"covey restore data --from {cluster.listed[0].name}"
     put_back_old_directory(cluster, "c", "data")
     key = f"gone-back:{cluster.location('c').id}"
-    assert "UTC (covey service recover data), or keep" in cluster.problem(key)
+    assert "UTC (covey restore data), or keep" in cluster.problem(key)
     cluster.recover_all("data")
     assert (cluster.where(id), cluster.problem(key)) == (["c"], "")
 

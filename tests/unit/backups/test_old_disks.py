@@ -60,7 +60,7 @@ class SavedCluster(BackupCluster):
         del self.running_attempts[attempt.series.id]
         attempt = self.call(lambda draft: stamp_attempt(draft, attempt, self.backups, self.now_ns()))
         self.disks["c"]["data"] = replace(self.disks["c"]["data"], mark=attempt.marks[0])
-        self.write(lambda draft: record_saved_marks(draft, attempt.item, attempt.marks))
+        self.write(lambda draft: record_saved_marks(draft, attempt, attempt.marks))
         self.count += 1
         made = Backup(
             f"{self.count:08x}", self.now_ns(), generation=attempt.item.generation, marks=tuple(attempt.marks)
@@ -119,7 +119,7 @@ def test_a_server_that_has_gone_back_keeps_its_later_backups_for_good(
     cluster.save()
     (alarm,) = cluster.alarms()
     assert "2 later backups" in alarm
-    assert f"covey backup restore --force {cluster.series()[0].id}:{later[-1]}" in alarm
+    assert f"covey restore db --from {cluster.series()[0].id}:{later[-1]}" in alarm
     cluster.now_ms += 400 * 86_400_000
     since = [cluster.save() for _ in range(3)]
     assert cluster.kept() == [*later, *since[1:]]

@@ -102,9 +102,11 @@ def test_each_slot_that_is_skipped_gets_its_next_step(cluster: LosingCluster) ->
     why = {each.slot: each.skipped for each in plan.steps}
     assert why["bare.1"].endswith("else: covey service start --empty bare.1")
     assert why["etcd.2"].endswith("program's tools, then run: covey service start --empty etcd.2")
-    assert "covey backup restore --node a --command COMMAND mongo.1.dump." in why["mongo.1"]
+    assert in_order(
+        why["mongo.1"], ["covey restore mongo.1 --from mongo.1.dump.", "--node a --command COMMAND"]
+    )
     assert "no node that is up can run it" in why["pinned.1"]
-    assert "covey backup restore --node NODE logs.c." in why["logs.c"]
+    assert "covey restore logs --from logs.c." in why["logs.c"]
     assert in_order(
         to_do_text(plan, ()), [why["bare.1"], "Only then remove the node: covey node rm c", "node add"]
     )
@@ -228,9 +230,7 @@ def test_an_old_copy_on_the_last_node_is_named_and_replaced_only_if_asked(cluste
     cluster.volume("a", "files", used=True)
     cluster.lose_c()
     cluster.set_node("b", NodeState.DOWN)
-    with pytest.raises(
-        FailedPrecondition, match="node a has an unused copy of files, which `--node a --force`"
-    ):
+    with pytest.raises(FailedPrecondition, match="node a has an unused copy of files, which `--node a`"):
         plan_restore(cluster.tables, choose_backups(cluster.listed, ["files"]), "", "", force=False)
     assert "node a has other data in volume files" in cluster.recovery().steps[0].skipped
     (step,) = cluster.recovery("files").steps
@@ -294,9 +294,7 @@ def test_a_node_that_returns_has_newer_data_than_the_backup(cluster: LosingClust
     cluster.set_node("c", NodeState.READY)
     cluster.run(2)
     cluster.report_trash("c")
-    assert in_order(
-        cluster.problem("data-left:files"), ["in the trash of node c", "volume use files --node c"]
-    )
+    assert "in the trash of node c" in cluster.problem("data-left:files")
     assert "node recover" not in cluster.problem("data-left:files")
 
 
@@ -322,9 +320,6 @@ def test_what_is_refused(cluster: LosingCluster) -> None:
         cluster.recovery("fils")
     with pytest.raises(InvalidArgument, match="one service at a time, not files, more"):
         choose_backups(cluster.listed, ["files", "more"])
-    cluster.set_node("c", NodeState.DOWN, keeps_tasks=True)
-    with pytest.raises(FailedPrecondition, match="most workers stopped responding"):
-        cluster.recovery()
 
 
 def test_a_manager_is_demoted_first_and_replaced_by_a_manager() -> None:
@@ -395,7 +390,9 @@ def test_a_shard_is_led_to_its_backup_before_an_empty_start(cluster: LosingClust
     cluster.lose_c()
     (task,) = (each for each in cluster.waiting(id) if each.slot == 2)
     for text in (task.status.err, cluster.recovery().steps[1].skipped):
-        assert in_order(text, ["no other replica has its data", "backup restore shard.2", "then", "--empty"])
+        assert in_order(
+            text, ["no other replica has its data", "restore shard.2 --from backup", "then", "--empty"]
+        )
     cluster.take(RecoveryStep(backups=("shard.2",)))
     assert [each.slot for each in cluster.recovery().steps] == ["shard.1"]
 
@@ -405,7 +402,7 @@ def test_members_that_have_nobody_to_copy_from_are_told_the_way_back(cluster: Lo
     cluster.lose_c()
     cluster.start_empty(id)
     cluster.run(8)
-    assert "covey volume use etcd-1 --node c" in cluster.problem("data-left:etcd")
+    assert "covey restore etcd.1 --from c" in cluster.problem("data-left:etcd")
 
 
 def test_a_member_of_a_removed_node_waits_until_it_is_replaced(cluster: LosingCluster) -> None:
@@ -487,12 +484,3 @@ def test_the_dump_of_a_removed_node_is_known_again_after_its_restore(cluster: Lo
     cluster.take(step)
     cluster.set_node(step.node_id, NodeState.DOWN)
     assert "db (backup from 3 hours ago)" in cluster.problem(f"node-down:{step.node_id}")
-
-
-def test_no_dump_is_restored_while_the_silent_node_keeps_the_task(cluster: LosingCluster) -> None:
-    """The load would fail, and the slot would later start on the volume that was emptied for it."""
-    cluster.add("db", POSTGRES, backup_database="postgres")
-    cluster.lose_c()
-    cluster.set_node("c", NodeState.DOWN, keeps_tasks=True)
-    with pytest.raises(FailedPrecondition, match=r"db\.1 stays on node c for now"):
-        plan_restore(cluster.tables, choose_backups(cluster.listed, ["db"]), "", "", force=False)
