@@ -87,6 +87,11 @@ class VolumeHistory:
         self.restores = [e for e in map(self._begun.get, self.line) if e is not None and e.backups]
         """The forks by which it has got the files of backups, the last first."""
 
+    def lacks(self, id: str) -> bool:
+        """Tell whether the volume still goes on from an empty start, and has nothing of the volume `id`."""
+        began_empty = any(each.is_empty and branch_of(each.to) in self.line for each in self.volume.forks)
+        return began_empty and id not in self.ancestors
+
     def unmarked(self, id: str) -> VolumeMark:
         """Stand in for the mark of a copy of the volume `id` that has none. It is from before the first fork."""
         return VolumeMark(*min((each for each in self._epochs if each[0] == id), default=(id, 0)))

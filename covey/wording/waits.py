@@ -132,6 +132,10 @@ class WaitTexts:
             ways += ["mount their disk", f"if you have copied them there, accept them ({use})"]
         if wait.cause in (WaitCause.IN_DOUBT, WaitCause.UNHEARD):
             ways += map(self._if_lost, self._waits.cluster.unheard_nodes[:1])
+        if (
+            wait.cause is WaitCause.UNHEARD and self._waits.cluster.backups.secret_id
+        ):  # the state is older than the volume
+            ways.append(f"restore a backup, if `covey backup ls {self._waits.spec.name}` lists one")
         if is_folder(volume.name):
             return ", or ".join(filter(None, (*ways, self._folder_start(wait))))
         if volume.fault or (volume.id and home_of(self._waits.view, volume).status.state is NodeState.DOWN):

@@ -214,10 +214,11 @@ def _continue_series(draft: Draft, chosen: ChosenBackup) -> None:
 
 
 def _note_whole(draft: Draft, volume: Volume) -> None:
-    """A volume has all its data, so what an empty start has left is no longer missed."""
+    """A volume has all its data. What an empty start has left is no longer missed, unless that data is later."""
     records.amend(draft, replace(volume, awaits_dump=False))
     for binding in draft.find(Binding, BY_BOUND, volume.id):
-        draft.put(replace(binding, replaced_id=""))
+        if not VolumeHistory(volume).lacks(binding.replaced_id):
+            draft.put(replace(binding, replaced_id=""))
 
 
 def _written_volumes(view: View, plan: RestorePlan) -> list[Volume]:

@@ -126,7 +126,11 @@ class Binder:
         if not has_data:
             return
         if not (new.forks or is_folder(new.name)):
-            records.amend(draft, records.forked(draft.get(Volume, new.id) or new, left, Fork(is_empty=True)))
+            # A binding names one volume as missed. The copies of an earlier one get problems of their own from now on.
+            missed = {each.replaced_id for each in bindings}
+            forks = tuple(replace(e, is_empty=False) if e.left.id in missed else e for e in left.forks)
+            now = draft.get(Volume, new.id) or new
+            records.amend(draft, records.forked(now, replace(left, forks=forks), Fork(is_empty=True)))
         is_new_member = self._is_new_member(task, want)
         self._left = MissingData(left.name, left.home, node_name(home), DataState.EMPTY)
         self._left = replace(self._left, is_lost=new.home == left.home, is_new_member=is_new_member)

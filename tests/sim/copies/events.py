@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from covey.model.objects import Service
+from covey.model.objects import Binding, Service
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import is_complete, standby_node
 from manager.control.nodes import remove_node
@@ -177,6 +177,11 @@ async def lose_the_cluster(world: "CopiesWorld") -> bool:
     """Destroy all hosts, recover the cluster from an older state on new ones, and follow the advice."""
     await world.calm()
     if world.saved_file is None or world.rows.lacking or world.rows.on_old_disks:
+        return False
+    # "After a restore of the cluster" in the manual: a state does not know the volumes that were first bound after it.
+    if not {each.name for each in world.backup[0] if isinstance(each, Binding)}.issuperset(
+        world.volumes_used
+    ):
         return False
     world.trace("! all hosts are destroyed, and the cluster is recovered")
     count, world.file = len(world.agents), dict(world.saved_file)

@@ -221,6 +221,18 @@ def test_a_second_loss_takes_the_restored_backups_and_not_those_of_the_empty_sta
     assert (len(first.backups), second.backups, second.skipped) == (2, first.backups, "")
 
 
+def test_a_backup_of_the_empty_start_does_not_end_the_problem_of_the_data_that_it_left(
+    cluster: StampingCluster,
+) -> None:
+    id = cluster.add("db", mount("data"))
+    cluster.lose_node("c")
+    cluster.start_empty(id)
+    cluster.run(8)
+    (node,) = cluster.where(id)
+    cluster.take(RecoveryStep("db", "1", backups=(cluster.save(),), node_id=node, force=True, stop=("db",)))
+    assert "volume data on node c" in cluster.problem("data-left:db")
+
+
 def test_a_recovery_skips_a_service_whose_best_copy_is_in_a_trash(cluster: StampingCluster) -> None:
     cluster.add("db", mount("data"))
     cluster.save()
