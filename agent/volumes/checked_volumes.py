@@ -29,7 +29,9 @@ from covey.model.volume_marks import (
     mark_of,
     next_mark,
     owner_of,
+    retired_position,
     retiring,
+    snapshot_stamp,
 )
 from covey.model.volumes import is_folder
 from covey.trash.entries import OLD_COPY_CAUSE, UNSENT_CAUSE
@@ -52,7 +54,11 @@ _log = logging.getLogger(__name__)
 
 
 class CheckedVolumes(CopyingVolumes):
-    """See `NodeVolumes`. `is_spare` tells whether a standby on this node has all files of a volume. It may block."""
+    """See `NodeVolumes`.
+
+    `is_spare` tells whether a standby on this node has all files of a volume, and `is_as_sent` whether they equal its
+    last snapshot. Both may block.
+    """
 
     def __init__(
         self, volumes: Volumes, records: VolumeRecords, mounts: VolumeMounts, trash: Trash, holders: Holders
@@ -61,6 +67,7 @@ class CheckedVolumes(CopyingVolumes):
         self.holders = holders
         self.told: Callable[[], ToldVolumes] = ToldVolumes
         self.is_spare: Callable[[str], bool] = lambda _name: False
+        self.is_as_sent: Callable[[str], bool] = lambda _name: False
         self._removed = RemovedVolumes(records.directory.with_name("agent") / "removed-volumes.json")
         self._removing = list[str]()  # ids
         self._retired = frozenset[str]()  # ids: calls can overtake the assignments that end their retirement
@@ -144,7 +151,7 @@ class CheckedVolumes(CopyingVolumes):
         if self._unstamped or any(each.retirement for name in names for each in told.named(name)):
             self.changed.set()
 
-    async def raise_stamp(self, name: str, step: int = 1) -> VolumeMark:
+    async def raise_stamp(self, name: str, *, for_snapshot: bool = False) -> VolumeMark:
         """Raise the stamp of a directory if it has no fault, and return its mark. The next report has it."""
 
         def raised(directory: ReportedVolume | None) -> VolumeMark | None:
@@ -153,7 +160,9 @@ class CheckedVolumes(CopyingVolumes):
             if volume is None or volume.is_remote or directory is None or fault_of(volume, directory):
                 return None
             mark = self._next_mark(directory) or directory.mark
-            return replace(mark, stamp=mark.stamp + step) if mark and mark.id == volume.id else None
+            if mark is None or mark.id != volume.id:
+                return None
+            return replace(mark, stamp=snapshot_stamp(mark.stamp) if for_snapshot else mark.stamp + 1)
 
         return await asyncio.to_thread(self._records.change_mark, name, raised)
 
@@ -286,4 +295,5 @@ class CheckedVolumes(CopyingVolumes):
             is_marked=bool(how.pinned_for),
             is_permanent=is_permanent,
             volume_id=volume.id,
+            position=retired_position(volume, directory.mark, is_as_sent=self.is_as_sent(volume.name)),
         )

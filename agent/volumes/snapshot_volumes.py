@@ -22,7 +22,6 @@ from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.call_errors import uncancelled
 from covey.io.files import write_atomic
 from covey.model.objects import VolumeMark
-from covey.model.volume_marks import SNAPSHOT_STEP
 from covey.trash.folders import is_same_mount
 
 from .checked_volumes import CheckedVolumes
@@ -225,7 +224,7 @@ class SnapshotVolumes(CheckedVolumes):
 
     async def stamp_to_send(self, name: str) -> int:
         """Give a volume a new stamp after its snapshot, and return it. That causes no report."""
-        if (mark := await self.raise_stamp(name, SNAPSHOT_STEP)).id:
+        if (mark := await self.raise_stamp(name, for_snapshot=True)).id:
             return mark.stamp
         return await self._change(partial(self._records.stamp_to_send, name))
 

@@ -80,7 +80,7 @@ class Standbys:
         self._is_open = False
         self._images = frozenset[str]()
         self._failures = RepeatFilter()
-        volumes.is_spare = self._is_spare
+        volumes.is_spare, volumes.is_as_sent = self._is_spare, self._is_as_sent
 
     def images(self) -> frozenset[str]:
         """The references of the images that the standbys need."""
@@ -145,6 +145,7 @@ class Standbys:
         if is_same and await asyncio.to_thread(lambda: all(self._equals(n, id, notes[n]) for n in names)):
             return pb.TakenSnapshot(id=id, unchanged=True)
         self._was_used.set()
+        stamps = dict[str, int]()
         id, folders = f"{time.time_ns():016x}{uuid4().hex[:8]}", dict[str, Path]()
         try:
             for name in names:
@@ -156,6 +157,7 @@ class Standbys:
             for name, folder in folders.items():
                 if await self._volumes.identify(name) != notes[name]:
                     raise Unavailable(f"volume {name} is being restored")
+                stamps[name] = await self._volumes.stamp_to_send(name)  # so each one that is held has a stamp
                 await asyncio.to_thread(self._folders.add, folder, name, id, notes[name])
                 self._last_taken[name] = id
         finally:
@@ -166,7 +168,7 @@ class Standbys:
             volume = taken.volumes.add(
                 name=name, snapshot_id=id, parent_id=parents[name], data_id=note.data_id, labels=note.labels
             )
-            volume.stamp_ns = await self._volumes.stamp_to_send(name)
+            volume.stamp_ns = stamps[name]
         return taken
 
     def _choose_parent(self, name: str, note: SnapshotNote, there: pb.HeldStandby) -> str:
@@ -178,9 +180,20 @@ class Standbys:
 
     def _equals(self, name: str, id: str, note: SnapshotNote) -> bool:
         """Tell whether no block of a volume was written since this agent took that snapshot."""
-        now, then = map(subvolumes.describe, (self._volumes.data(name), self._folders.data(name, id)))
-        is_untouched = then.origin == now.uuid and now.generation <= then.created
+        is_untouched = self._is_untouched(name, id)
         return is_untouched and self._last_taken.get(name) == id and self._folders.held(name)[id] == note
+
+    def _is_untouched(self, name: str, id: str) -> bool:
+        now, then = map(subvolumes.describe, (self._volumes.data(name), self._folders.data(name, id)))
+        return then.origin == now.uuid and now.generation <= then.created
+
+    def _is_as_sent(self, name: str) -> bool:
+        """Tell whether no block of a volume was written since its last snapshot. If that cannot be told, some were."""
+        with self._logged(f"volume {name} cannot be compared with its snapshot"):
+            if (ids := self._folders.held(name)) and subvolumes.is_subvolume(self._volumes.data(name)):
+                subvolumes.flush(self._volumes.directory)
+                return self._is_untouched(name, max(ids))
+        return False
 
     async def send(self, volume: pb.SnapshotVolume) -> AsyncGenerator[bytes, None]:
         """See `SendSnapshot`."""

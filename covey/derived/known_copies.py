@@ -31,7 +31,7 @@ from covey.model.standbys import StandbyStatus, is_complete
 from covey.model.states import AdviceKind, NodeState, OperationKind, VolumeFault, VolumeState
 from covey.model.stored_objects import StoredObjects
 from covey.model.volume_history import Point, Relation, VolumeHistory
-from covey.model.volume_marks import mark_of
+from covey.model.volume_marks import end_stamp, mark_of
 from covey.model.volume_states import has_directory
 from covey.model.volumes import is_folder
 
@@ -78,10 +78,10 @@ def current_volumes(view: StoredObjects, name: str) -> Sequence[Volume]:
     return KnownCopies(view).current(name)
 
 
-def directory_mark(volume: Volume, reported: VolumeMark | None = None) -> VolumeMark | None:
-    """Say how far the files of a directory go that is no longer in use. `reported` is what its node says."""
-    mark = reported or volume.files or mark_of(volume)
-    return replace(mark, stamp=mark.stamp + volume.was_in_use) if mark.stamp else None
+def directory_mark(volume: Volume) -> VolumeMark | None:
+    """Say how far the files of a directory go that is no longer in use."""
+    mark = volume.files or mark_of(volume)
+    return replace(mark, stamp=end_stamp(volume, mark)) if mark.stamp or volume.owed_stamp else None
 
 
 class KnownCopies:

@@ -1315,6 +1315,8 @@ class Volume(Part, frozen=True):
     """Of a directory that was left behind or has turned up: it is a copy of another volume, as of this mark."""
     was_in_use: bool = False
     """A task had it when its node fell silent, so it may have writes from after its last stamp."""
+    owed_stamp: int = 0
+    """The last stamp that a backup carries although a full disk has kept the directory from getting it."""
 
 
 class BindingUser(Part, frozen=True):

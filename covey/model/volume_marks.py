@@ -10,7 +10,7 @@ from .states import VolumeFault, VolumeState
 from .volumes import is_folder
 
 SNAPSHOT_STEP = 100_000
-"""By how much a snapshot raises a stamp; all else raises it by one.
+"""A snapshot raises a stamp to the next multiple of this; all else raises it by one.
 
 The store learns the stamps of snapshots only now and then. A disk that has gone back by seconds passes the comparison
 with the store, and goes on counting. With this step it does not catch up with its standby, so the next pass notices it.
@@ -25,6 +25,27 @@ def mark_of(volume: Volume) -> VolumeMark:
 def mark_above(id: str, marks: Sequence[VolumeMark]) -> VolumeMark:
     """Return the mark of restored files, whose generation and stamp are above all of these."""
     return VolumeMark(id, max(e.generation for e in marks) + 1, max(e.stamp for e in marks) + 1)
+
+
+def snapshot_stamp(stamp: int) -> int:
+    """Return the stamp that a snapshot gives a directory."""
+    return (stamp // SNAPSHOT_STEP + 1) * SNAPSHOT_STEP
+
+
+def end_stamp(volume: Volume, mark: VolumeMark) -> int:
+    """Return the stamp that places a directory with this mark after all copies that were made of it."""
+    return max(mark.stamp, volume.owed_stamp) + volume.was_in_use
+
+
+def retired_position(volume: Volume, mark: VolumeMark | None, *, is_as_sent: bool) -> VolumeMark | None:
+    """Say how far the files of a directory go that is retired for a volume. `is_as_sent`: they equal its last snapshot.
+
+    Stamps rise while a task can write, whether or not it does. So only its disk tells that nothing is unsent.
+    """
+    if mark is None or not mark.id:
+        return None
+    sent = mark.stamp - mark.stamp % SNAPSHOT_STEP if is_as_sent else 0
+    return replace(mark, stamp=sent or end_stamp(volume, mark))
 
 
 def _id_of(directory: ReportedVolume) -> str:

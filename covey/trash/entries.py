@@ -35,7 +35,7 @@ class TrashNote(Struct, frozen=True):
     `ahead_since_ns` is when its time was first found to be in the future. `files_ns` is the moment of the files, if the
     managers have told it. `is_marked`: they keep the entry by `PinTrash`. They last cleared that mark at `unmarked_ns`.
     The managers know them as those of the volume `volume_id`. Their directory had the `mark`.
-    A standby had no directory of its own: `standby_mark` only says how far its files go.
+    `position` says how far the files go, if that mark does not; a standby has only this.
     """
 
     kind: TrashKind = TrashKind.REPLACED
@@ -56,12 +56,12 @@ class TrashNote(Struct, frozen=True):
     unmarked_ns: int = 0
     volume_id: str = ""
     mark: VolumeMark | None = None
-    standby_mark: VolumeMark | None = None
+    position: VolumeMark | None = None
 
     @property
     def files_mark(self) -> VolumeMark | None:
         """Where the files are in the history of their volume."""
-        return self.standby_mark or self.mark
+        return self.position or self.mark
 
     @property
     def stays(self) -> bool:

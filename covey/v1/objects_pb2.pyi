@@ -1460,7 +1460,7 @@ class Fork(_message.Message):
     def __init__(self, to: _Optional[_Union[VolumeMark, _Mapping]] = ..., left: _Optional[_Union[VolumeMark, _Mapping]] = ..., parent: _Optional[_Union[VolumeMark, _Mapping]] = ..., parent_ns: _Optional[int] = ..., backups: _Optional[_Iterable[str]] = ..., discards: _Optional[bool] = ..., is_empty: _Optional[bool] = ...) -> None: ...
 
 class StoredVolume(_message.Message):
-    __slots__ = ("id", "meta", "name", "home", "home_name", "state", "fault", "generation", "stamp", "is_marked", "origin", "created_ns", "is_written", "is_remote", "stack", "operation", "standby", "retirement", "left_ns", "copied_from", "awaits_dump", "forks", "files", "was_in_use")
+    __slots__ = ("id", "meta", "name", "home", "home_name", "state", "fault", "generation", "stamp", "is_marked", "origin", "created_ns", "is_written", "is_remote", "stack", "operation", "standby", "retirement", "left_ns", "copied_from", "awaits_dump", "forks", "files", "was_in_use", "owed_stamp")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -1485,6 +1485,7 @@ class StoredVolume(_message.Message):
     FORKS_FIELD_NUMBER: _ClassVar[int]
     FILES_FIELD_NUMBER: _ClassVar[int]
     WAS_IN_USE_FIELD_NUMBER: _ClassVar[int]
+    OWED_STAMP_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     name: str
@@ -1509,7 +1510,8 @@ class StoredVolume(_message.Message):
     forks: _containers.RepeatedCompositeFieldContainer[Fork]
     files: VolumeMark
     was_in_use: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., home: _Optional[str] = ..., home_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.VolumeState, str]] = ..., fault: _Optional[_Union[_types_pb2.VolumeFault, str]] = ..., generation: _Optional[int] = ..., stamp: _Optional[int] = ..., is_marked: _Optional[bool] = ..., origin: _Optional[str] = ..., created_ns: _Optional[int] = ..., is_written: _Optional[bool] = ..., is_remote: _Optional[bool] = ..., stack: _Optional[str] = ..., operation: _Optional[_Union[VolumeOperation, _Mapping]] = ..., standby: _Optional[_Union[VolumeStandby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ..., left_ns: _Optional[int] = ..., copied_from: _Optional[str] = ..., awaits_dump: _Optional[bool] = ..., forks: _Optional[_Iterable[_Union[Fork, _Mapping]]] = ..., files: _Optional[_Union[VolumeMark, _Mapping]] = ..., was_in_use: _Optional[bool] = ...) -> None: ...
+    owed_stamp: int
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., name: _Optional[str] = ..., home: _Optional[str] = ..., home_name: _Optional[str] = ..., state: _Optional[_Union[_types_pb2.VolumeState, str]] = ..., fault: _Optional[_Union[_types_pb2.VolumeFault, str]] = ..., generation: _Optional[int] = ..., stamp: _Optional[int] = ..., is_marked: _Optional[bool] = ..., origin: _Optional[str] = ..., created_ns: _Optional[int] = ..., is_written: _Optional[bool] = ..., is_remote: _Optional[bool] = ..., stack: _Optional[str] = ..., operation: _Optional[_Union[VolumeOperation, _Mapping]] = ..., standby: _Optional[_Union[VolumeStandby, _Mapping]] = ..., retirement: _Optional[_Union[Retirement, _Mapping]] = ..., left_ns: _Optional[int] = ..., copied_from: _Optional[str] = ..., awaits_dump: _Optional[bool] = ..., forks: _Optional[_Iterable[_Union[Fork, _Mapping]]] = ..., files: _Optional[_Union[VolumeMark, _Mapping]] = ..., was_in_use: _Optional[bool] = ..., owed_stamp: _Optional[int] = ...) -> None: ...
 
 class BindingUser(_message.Message):
     __slots__ = ("service", "target", "subpath")

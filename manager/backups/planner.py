@@ -53,7 +53,7 @@ from .known_series import end_series, forget_oldest_series
 from .recovery_basis import basis_of, follows_changes
 from .schedules import ScheduledItem, own_items, service_items
 from .sources import BackupItem, DumpRole, dump_series, is_doubtful, whole
-from .stamps import find_gone_back, next_marks, with_first_stamps, with_stamps
+from .stamps import find_gone_back, highest, next_marks, with_first_stamps, with_stamps
 
 _CHECK_RETRY_MS = 3_600_000
 _CLOCKS_APART_NS = 60 * 10**9
@@ -420,7 +420,9 @@ def record_saved_marks(draft: Draft, attempt: BackupAttempt, marks: Iterable[Vol
     for volume in filter(None, (draft.get(Volume, each.id) for each in item.volumes)):
         stamp = stamps.get(branch_of(volume), 0)
         if stamp > volume.stamp and volume.home == item.node_id:
-            records.amend(draft, replace(volume, stamp=stamp))
+            volume = records.amend(draft, replace(volume, stamp=stamp))
+        if 0 < stamp < (wanted := highest(volume.id, attempt.marks).stamp):
+            records.amend(draft, replace(volume, owed_stamp=wanted))
     saved = [replace(each, stamp=max(each.stamp, stamps.get(branch_of(each), 0))) for each in attempt.marks]
     series = _current_series(draft, attempt)
     if series is not None and with_stamps(series, attempt.marks) == series:  # see `stamp_attempt`

@@ -133,7 +133,9 @@ def leave(
     if is_home:
         origin = volume.id if volume.is_marked else volume.origin
         old = replace(old, origin=origin, created_ns=volume.created_ns, is_written=volume.is_written)
-        old = replace(old, fault=old.fault or volume.fault, was_in_use=volume.was_in_use)
+        old = replace(
+            old, fault=old.fault or volume.fault, was_in_use=volume.was_in_use, owed_stamp=volume.owed_stamp
+        )
         sent = volume.standby.mark if volume.standby else None
         stamp = max(volume.stamp, sent.stamp if sent else 0)
         old = replace(old, files=VolumeMark(volume.id, volume.generation, stamp) if stamp else None)

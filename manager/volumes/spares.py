@@ -173,7 +173,7 @@ def _mark_of(entry: ReportedTrash, was: Volume) -> VolumeMark | None:
     """Say how far the files of an entry go. They were the directory of the volume `was`, if that has an id."""
     is_own = entry.mark and (was.files is None or branch_of(was.files) == branch_of(entry.mark))
     if is_own and entry.mark and entry.mark.id:
-        return directory_mark(was, entry.mark)
+        return entry.mark if entry.mark.stamp else None
     return directory_mark(was) if was.state is VolumeState.OLD else None
 
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from covey.errors import AlreadyExists, Conflict, Corrupt, NotFound, ResourceExhausted
 from covey.model.assignments import ReportedVolume
 from covey.model.objects import VolumeMark
-from covey.model.volume_marks import SNAPSHOT_STEP
+from covey.model.volume_marks import snapshot_stamp
 from covey.v1 import objects_pb2, trash_pb2
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
@@ -54,6 +54,12 @@ class FakeStandbys(FakeVolumeDisk):
 
     def is_spare(self, name: str) -> bool:
         return name in self.standbys and self.volumes[name].is_promoted
+
+    def is_as_sent(self, name: str) -> bool:
+        volume = self.volumes[name]
+        return [each[:2] for each in self.snapshots.get(name, {}).values()][-1:] == [
+            (volume.data_id, volume.rows)
+        ]
 
     def answer(self, request: NodeCallRequest) -> NodeCallResponse:
         kind = request.WhichOneof("kind")
@@ -134,7 +140,7 @@ class FakeStandbys(FakeVolumeDisk):
         """Raise the stamp for a snapshot. That causes no report."""
         on_change, self.on_change = self.on_change, lambda: None
         try:
-            return self.raise_stamp(name, step=SNAPSHOT_STEP).stamp
+            return self.raise_stamp(name, snapshot_stamp(self.volumes[name].mark.stamp)).stamp
         finally:
             self.on_change = on_change
 
@@ -162,7 +168,7 @@ class FakeStandbys(FakeVolumeDisk):
                         replaced.rows,
                         cause="replace-standby",
                         files_ns=old.equal_at_ns,
-                        standby_mark=old.mark,
+                        position=old.mark,
                     )
                 )
             is_promoted = name in self.volumes and self.volumes[name].is_promoted
@@ -208,7 +214,7 @@ class FakeStandbys(FakeVolumeDisk):
                 entry = TrashEntry(
                     name, rows, id=request.entry_id, cause="remove-standby", is_pinned=request.pin
                 )
-                entry.files_ns, entry.standby_mark = self.standbys[name].equal_at_ns, self.standbys[name].mark
+                entry.files_ns, entry.position = self.standbys[name].equal_at_ns, self.standbys[name].mark
                 kept += self.put_in_trash(entry)
             self.standbys.pop(name, None)
             self.snapshots.pop(name, None)

@@ -21,6 +21,7 @@ from covey.model.volume_marks import (
     mark_of,
     next_mark,
     owner_of,
+    retired_position,
     retiring,
 )
 from covey.model.volumes import is_folder
@@ -62,11 +63,11 @@ class TrashEntry:
     kept_since_ns: int = 0
     mark: VolumeMark = field(default_factory=VolumeMark)
     volume_id: str = ""
-    standby_mark: VolumeMark | None = None
+    position: VolumeMark | None = None
 
     @property
     def files_mark(self) -> VolumeMark | None:
-        return self.standby_mark or (self.mark if self.mark.id else None)
+        return self.position or (self.mark if self.mark.id else None)
 
 
 @dataclass
@@ -172,8 +173,15 @@ class FakeVolumeDisk:
                 "is_pinned": bool(how.pinned_for),
             }
             cause = UNSENT_CAUSE if how.unsent_since_ns else OLD_COPY_CAUSE
+            marks["position"] = retired_position(
+                old, self.volumes[name].mark, is_as_sent=self.is_as_sent(name)
+            )
             self.put_in_trash(self._entry(name, cause, **marks, files_ns=old.left_ns, volume_id=old.id))
         del self.volumes[name]
+
+    def is_as_sent(self, name: str) -> bool:
+        """Tell whether the files of a volume equal its last snapshot."""
+        return False
 
     def is_spare(self, name: str) -> bool:
         """Tell whether a standby on this node has all files of a volume."""
@@ -185,13 +193,13 @@ class FakeVolumeDisk:
         self._mark(name)
         return self.volumes[name].mark if stamp is None else self._stamp(name, expected.id, stamp)
 
-    def raise_stamp(self, name: str, at_least: int = 0, step: int = 1) -> VolumeMark:
+    def raise_stamp(self, name: str, at_least: int = 0) -> VolumeMark:
         """Raise the stamp of a directory that is the volume which the node was told, and return its mark."""
         volume = self.told.in_use(name) if self.told.is_current else None
         if volume is None or volume.is_remote or fault_of(volume, self.directory(name)):
             return self.volumes[name].mark
         self._mark(name)
-        return self._stamp(name, volume.id, max(at_least, self.volumes[name].mark.stamp + step))
+        return self._stamp(name, volume.id, at_least)
 
     def _stamp(self, name: str, id: str, at_least: int) -> VolumeMark:
         volume = self.volumes[name]

@@ -64,7 +64,7 @@ class CommittedSnapshot(msgspec.Struct, frozen=True):
     def trash_note(self, name: str, cause: str, kind: TrashKind = TrashKind.VOLUME) -> TrashNote:
         """Describe its files for the trash."""
         labels = self.note.labels
-        return TrashNote(kind, name, cause, name, labels, files_ns=self.equal_at_ns, standby_mark=self.mark)
+        return TrashNote(kind, name, cause, name, labels, files_ns=self.equal_at_ns, position=self.mark)
 
 
 class SnapshotFolders:

@@ -10,6 +10,7 @@ from agent.volumes.node_trash import Disposal
 from agent.volumes.node_volumes import VolumeRecord
 from agent.volumes.volumes import DATA_ID, UNWRITTEN, Volumes
 from covey.io import files
+from covey.model.objects import VolumeMark
 from covey.trash.entries import TrashKind, TrashNote
 from covey.trash.folders import VOLUME, names_in
 
@@ -28,6 +29,7 @@ class RemovalTerms(Struct, frozen=True):
     is_marked: bool = False
     is_permanent: bool = False
     volume_id: str = ""
+    position: VolumeMark | None = None
 
 
 def take_away(
@@ -36,7 +38,9 @@ def take_away(
     """Move the directory of a volume to the trash, or have it deleted in the background."""
     note = removal_note(volumes, volume, how.cause) if how.cause else None
     if note is not None and how.volume_id:
-        note = replace(note, kind=TrashKind.VOLUME, name=volume.name, volume_id=how.volume_id)
+        note = replace(
+            note, kind=TrashKind.VOLUME, name=volume.name, volume_id=how.volume_id, position=how.position
+        )
     note = note and replace(note, pinned=how.is_permanent)
     if note is not None and note.is_reported:  # nobody would clear the mark of another
         note = replace(note, files_ns=how.files_ns, is_marked=how.is_marked)

@@ -176,10 +176,17 @@ def _standby_bundles(view: View, node_id: str, without: Collection[str]) -> list
     sources.sort(key=lambda each: each.name)
     found = list[VolumeBundle]()
     for bundle in find_bundles(view, sources, bound_slots(view) if sources else ()):
-        target_id = standby_node(bundle.sources[0])
-        kept = [e for e in bundle.sources if _usable_standby(view, e) == target_id and e.name not in without]
-        if kept:
-            found.append(VolumeBundle(kept, [slot for slot in bundle.slots if any(map(slot.follows, kept))]))
+        # While a set's standbys are changing their node, its volumes may have them on two.
+        for target_id in dict.fromkeys(
+            filter(None, (_usable_standby(view, each) for each in bundle.sources))
+        ):
+            kept = [
+                e for e in bundle.sources if _usable_standby(view, e) == target_id and e.name not in without
+            ]
+            if kept:
+                found.append(
+                    VolumeBundle(kept, [slot for slot in bundle.slots if any(map(slot.follows, kept))])
+                )
     return found
 
 

@@ -338,13 +338,28 @@ async def test_a_volume_with_options_is_retired_in_place(a: ContainerBed, tmp_pa
 
 
 @with_agents
+async def test_a_retired_directory_says_whether_it_has_more_than_its_snapshot(
+    a: ContainerBed, b: ContainerBed
+) -> None:
+    volume = await written(a, "1")
+    await make_pass(a, b)
+    assert a.runtime.volumes.is_as_sent("db")
+    await a.runtime.volumes.raise_stamp("db")
+    (data_of(a) / "unsent").touch()
+    assert not a.runtime.volumes.is_as_sent("db")
+    tell(a, replace(retired(volume), was_in_use=True, retirement=Retirement(1, is_permanent=True)))
+    await a.runtime.volumes.report()
+    assert [each.mark for each in await entries(a)] == [VolumeMark("one", 0, SNAPSHOT_STEP + 2)]
+
+
+@with_agents
 async def test_moved_and_promoted_files_get_the_mark_of_the_call(a: ContainerBed, b: ContainerBed) -> None:
     volume = await written(a, "1")
     await make_pass(a, b)
-    assert (await b.runtime.standbys.read(["db"]))[0].stamp_ns == volume.stamp + SNAPSHOT_STEP
+    assert (await b.runtime.standbys.read(["db"]))[0].stamp_ns == SNAPSHOT_STEP
     request = pb.PromoteStandbys(names=["db"], marks={"db": message(replace(volume, generation=1))})
     await call_bed(b, promote_standbys=request)
-    assert await mark(b) == VolumeMark("one", 1, volume.stamp + SNAPSHOT_STEP)
+    assert await mark(b) == VolumeMark("one", 1, SNAPSHOT_STEP)
     tell(b, retired(replace(SUCCESSOR, origin="one")))  # the switch was cancelled
     assert (await b.runtime.volumes.report()).retired_ids == ("two",)
     assert (await trashed(b), (volumes_of(b) / "db").exists()) == ([], False)

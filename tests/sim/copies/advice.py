@@ -77,6 +77,9 @@ class _Recovery:
     def __init__(self, world: "CopiesWorld", troubled: list[str]) -> None:
         self._world, self._troubled = world, troubled
         self._taken = set[str]()  # the volumes that were brought back
+        self._best = dict[
+            str, str
+        ]()  # by volume: the source of the best way, if a command has taken it along instead
         self._tried = Counter[Advice]()
         # A service runs on files of these that the operator has chosen, while another one waits.
         self._kept = {
@@ -116,7 +119,13 @@ class _Recovery:
         }
         worse = [each.plan for each in ways if each.hint.advice.force and each.hint.rank < best[each.volume]]
         if ways := [each for each in ways if each.plan is None or each.plan not in worse]:
-            await self._take(max(ways, key=lambda each: each.rank))
+            way = max(ways, key=lambda each: each.rank)
+            others = (
+                each for each in ways if each.hint.rank == best[each.volume] and each.volume != way.volume
+            )
+            self._best |= {e.volume: e.hint.advice.source for e in others if not (way.plan or e.plan)}
+            self._best = {name: e for name, e in self._best.items() if e != way.hint.advice.source}
+            await self._take(way)
         return bool(ways)
 
     async def _plan(self, advice: Advice) -> RecoveryPlan | None:
@@ -148,8 +157,9 @@ class _Recovery:
         world, destination = self._world, self._world.destination
         for series in (each for each in destination.names() if world.tables.get(BackupSeries, each) is None):
             if destination.whole(series)[-1].rows & world.rows.expected[name]:
-                advice = Advice(AdviceKind.RESTORE_BACKUP, source=series)
-                yield Hint(advice, advice_command(advice, NodeNames(())), UNLISTED + 1)
+                for service in world.services_of(name):
+                    advice = Advice(AdviceKind.RESTORE_BACKUP, service, "1", source=series)
+                    yield Hint(advice, advice_command(advice, NodeNames(())), UNLISTED + 1)
 
     def _copies(self, plan: RecoveryPlan) -> dict[str, str]:
         """Return the ids of the copies that a plan brings back, by volume."""
@@ -172,7 +182,9 @@ class _Recovery:
             return True
         if way.volume in self._kept and way.hint.rank and (not way.plan or advice.force):
             return False
-        return way.volume not in self._taken
+        return way.volume not in self._taken or (
+            bool(advice.source) and self._best.get(way.volume) == advice.source
+        )
 
     def _completes_restore(self, way: _Way) -> bool:
         """Tell whether a hint sends the services to the copy that the operator has last restored."""

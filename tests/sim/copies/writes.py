@@ -191,6 +191,7 @@ class WriteChecker:
             is_alarm = isinstance(volume, Volume) and volume.fault is VolumeFault.GONE_BACK
             is_new = (
                 is_alarm
+                and not self.world.restoring
                 and volume.state is not VolumeState.OLD
                 and not (change.before and change.before.fault)
             )

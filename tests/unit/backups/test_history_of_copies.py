@@ -266,13 +266,12 @@ def test_a_volume_that_a_service_no_longer_mounts_is_not_missed(cluster: Stampin
     assert "in volume other on" in cluster.problem("data-left:db")
 
 
-@pytest.mark.parametrize("was_running", [True, False])
-def test_the_old_home_is_a_problem_only_if_it_may_have_unsent_writes(was_running: bool) -> None:
+@pytest.mark.parametrize("has_unsent", [True, False])
+def test_the_old_home_is_a_problem_only_if_it_has_unsent_writes(has_unsent: bool) -> None:
     cluster = TrashCluster()
-    if not was_running:
-        cluster.stop(cluster.id)
-        cluster.keep(15)
     cluster.turn("c", NodeState.DOWN)
+    if has_unsent:
+        cluster.add_row("unsent")
     move = cluster.begin_planned(cluster.recovery().switches[0].move)
     cluster.run(1)
     cluster.copy(move)
@@ -282,7 +281,7 @@ def test_the_old_home_is_a_problem_only_if_it_may_have_unsent_writes(was_running
     cluster.turn("c", NodeState.READY)
     (entry,) = cluster.nodes["c"].trash
     found = [each for each in problems_of(cluster) if f"covey trash rm {entry.id}" in each.text]
-    assert [each.is_trouble for each in found] == [True] * was_running
+    assert [each.is_trouble for each in found] == [True] * has_unsent
 
 
 def test_a_standby_at_rest_keeps_up_with_the_stamps_of_backups() -> None:
