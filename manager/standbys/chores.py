@@ -272,7 +272,10 @@ class Chores:
         leaving = view.get(SpareCopy, former.id)
         if leaving is None or not (leaving.is_leaving and _may_go_to_trash(view, leaving)):
             return
-        if not await remove_former(self._nodes, leaving, keep=not spares.is_outdated(view, leaving)):
+        source = view.get(Volume, leaving.source_id) if spares.is_outdated(view, leaving) else None
+        if source is not None:  # the nodes that have its writes may both have failed unnoticed, so one has to answer
+            await read_held(self._nodes, standby_node(source), [leaving.name])
+        if not await remove_former(self._nodes, leaving, keep=source is None):
             await self._leader.update(forget)
 
     def _cleanups(self, view: View) -> Iterator[Chore]:
