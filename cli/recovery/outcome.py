@@ -84,7 +84,7 @@ class RecoveryOutcome:
             "",
         ]
         if self.cluster.is_paused:
-            work = listed(paused_work(self.cluster)) or "backups and notifications"
+            work = " and ".join(paused_work(self.cluster)) or "backups and notifications"
             lines += [f"As in a drill, {work} stay paused. Once the old server is gone: {RESUME_COMMAND}", ""]
         if self.cluster.spec.autolock:
             lines += ["Autolock is on, with the key of the saved state; `covey unlock-key` shows it.", ""]
@@ -97,6 +97,8 @@ class RecoveryOutcome:
 
     def _data(self, name: str, now_ns: int) -> str:
         """A service without a restore of its own has the data of those that share its volumes."""
+        if name in self.not_running and any(e.awaited_data for e in self.services if e.service.name == name):
+            return "missing"
         volumes = volume_names(self._specs[name])
         sharing = [other for other, spec in self._specs.items() if volumes & volume_names(spec)]
         for names in ([name], sharing):

@@ -38,6 +38,7 @@ from covey.model.routing.address_records import NONE
 from covey.model.states import FileKind, NodeState
 
 from . import new_server
+from .global_steps import global_steps
 from .new_server import RecoveryRecord
 from .outcome import RecoveryOutcome, silent_nodes_text
 from .pause import confirms_loss, end_pause
@@ -192,10 +193,16 @@ class ServerReplacement:
     async def _plan(self, node_id: str) -> RecoveryPlan:
         """Plan the recovery of an old node. There is none if it has survived, or if nothing is missing from it."""
         async with connect(self._host) as cluster:
-            if all(each.id != node_id for each in await cluster.nodes()):
-                with suppress(NotFound):
-                    return await BackupClient(cluster.channel).plan_recovery(node_id)
-        return RecoveryPlan()
+            if any(each.id == node_id for each in await cluster.nodes()):
+                return RecoveryPlan()
+            try:
+                plan = await BackupClient(cluster.channel).plan_recovery(node_id)
+            except NotFound:
+                plan = RecoveryPlan()
+            if len(self._record.old_nodes) > 1:
+                return plan
+            own = await global_steps(cluster, node_id, await cluster.get_node(self._record.node_id))
+        return replace(plan, steps=(*own, *(each for each in plan.steps if each.place != node_id)))
 
     def _restore_data(self, node_id: str, restarts: DependentRestarts) -> Sequence[str]:
         """Do what `covey node recover` does. Returns the slots for which that has failed."""

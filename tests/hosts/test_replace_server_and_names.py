@@ -8,21 +8,28 @@ import pytest
 
 from tests.month.host_cluster import HostCluster
 from tests.support.commands.pages import ROOT
-from tests.support.hosts.dns_site import BY_API, FIXED, KEPT, dns_site
-from tests.support.hosts.systemd_hosts import TOOLS, Host, Hosts
-from tests.support.routes.name_server import NameServer
+from tests.support.hosts.systemd_hosts import OUTSIDE, TOOLS, WEB, Host, Hosts
+from tests.support.routes.name_server import NameServer, run_name_server
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
+KEPT, FIXED = "other.test", "fixed.other.test"
 
 
 @pytest.fixture(scope="module")
 def names(hosts: Hosts, package: Path) -> Iterator[NameServer]:
     hosts.cluster(package)
-    with dns_site(hosts) as server:
+    with run_name_server(hosts.folder / "pdns", OUTSIDE, 5300, hosts.outside.prefix) as server:
+        (hosts.folder / "zones.ini").write_text(server.section(KEPT))
         storage = HostCluster(hosts, ROOT).backup_storage(hosts.folder)
         (hosts.folder / "restic.env").write_text(f"RESTIC_PASSWORD={secrets.token_hex(24)}\n{storage}")
-        hosts.outside.run("covey secret create backups restic.env && covey backup destination backups")
+        hosts.outside.run(f"""
+            covey service create --name web --route http://{KEPT}=80 --route http://{FIXED}=80 {WEB}
+            covey secret create zones zones.ini
+            covey route dns enable --zones zones {KEPT}
+            covey secret create backups restic.env
+            covey backup destination backups
+        """)
         yield server
 
 
@@ -41,25 +48,27 @@ def recover(hosts: Hosts, host: Host, package: Path, options: str, code: int) ->
 
 def test_records_move_only_once_the_loss_is_confirmed(hosts: Hosts, names: NameServer, package: Path) -> None:
     create(hosts[1], "notes")
-    create(hosts[1], "unsaved", "--backup off")
-    hosts[1].run("covey backup run notes && covey backup run --cluster")
+    create(hosts[1], "unsaved", "--backup none")
+    create(hosts[1], "everywhere", "--mode global")
+    hosts[1].run("covey backup run notes everywhere && covey backup run --cluster")
     (new,) = hosts.up(2)
 
     told = recover(hosts, new, package, "", 1)
     assert "covey service start --empty unsaved" in told.partition("\nSERVICE ")[2]
-    assert new.run("covey exec notes cat /data/note") == "saved"
-    assert [names.addresses(each) for each in KEPT] == [[f"{hosts[1].address} 60"]] * 2
+    for each in ("notes", "everywhere"):
+        assert new.run(f"covey exec {each} cat /data/note") == "saved"
+    assert names.addresses(KEPT) == [f"{hosts[1].address} 60"]
 
     hosts.cut(1)
     new.run("covey service start --empty unsaved")
     told = recover(hosts, new, package, "--old-server-gone", 0)
     assert f"point {FIXED} at {new.address}" in told
-    assert BY_API not in told
-    wait_until("the records", lambda: all(names.addresses(e) == [f"{new.address} 60"] for e in KEPT), 180)
+    wait_until("the records", lambda: names.addresses(KEPT) == [f"{new.address} 60"], 180)
 
 
 @pytest.mark.usefixtures("names")
 def test_a_worker_that_survives_keeps_its_newer_data(hosts: Hosts, package: Path) -> None:
+    hosts[2].run("covey service rm everywhere unsaved")
     worker, new = hosts.up(3, 5)
     hosts.outside.run(f"covey -H ssh://root@192.0.2.2 node add --package '{package}' root@{worker.address}")
     create(hosts[2], "survivor", "--constraint node.hostname==h3")

@@ -26,7 +26,7 @@ from covey.backups.io.restic import Restic
 from covey.backups.selection import choose_backups
 from covey.client.remote_address import RemoteAddress
 from covey.client.ssh_logins import one_login_per_host
-from covey.errors import InvalidArgument, NotFound
+from covey.errors import InvalidArgument, NotFound, Unavailable
 from covey.io.encrypted_file import Encryptor
 from covey.io.linux import require_linux
 from covey.model.backups import STATE, STATE_FILE, slot_name, source_text, time_text
@@ -96,7 +96,7 @@ def recover(
             "--store needs files and servers of the host; run the command there, without --to"
         )
     with one_login_per_host(), sigterm_interrupts(), package_supply(own["packages"]) as supply:
-        ServerReplacement(
+        replacement = ServerReplacement(
             login,
             destination,
             supply,
@@ -105,7 +105,12 @@ def recover(
             btrfs_bytes=own["btrfs_bytes"],
             user=context.obj.user,
             **given_options(options),
-        ).carry_out(old_server_gone=own["old_server_gone"])
+        )
+        try:
+            replacement.carry_out(old_server_gone=own["old_server_gone"])
+        except (KeyboardInterrupt, Unavailable):
+            print_notes(["the recovery is not complete; to go on, run the same command again"])
+            raise
 
 
 def _recover_here(

@@ -108,4 +108,4 @@ def test_a_drill_is_told_to_change_no_name() -> None:
     cluster = Cluster(is_paused=True, address_records=RECORDS, backups=BackupSettings(secret_id="s"))
     outcome = RecoveryOutcome(cluster, NODE, [service("web", "example.org")])
     assert rows(outcome) == [["web", "-", "nothing"]]
-    assert "backups, changes of address records stay paused" in text_of(outcome)
+    assert "backups and changes of address records stay paused" in text_of(outcome)
