@@ -241,7 +241,9 @@ class WantedVolumes:
         return Want(want.name, want.mounts, owner, None, volumes, obstacle)
 
     def _is_in_doubt(self, name: str) -> bool:
-        return any(each.state is IN_DOUBT for each in self.candidates(name))
+        """A restore ends the doubt only once it is complete."""
+        states = (each.operation.before if each.operation else each.state for each in self.candidates(name))
+        return IN_DOUBT in states
 
     @cached_property
     def unreported(self) -> list[Node]:

@@ -4,13 +4,15 @@ from contextlib import nullcontext
 
 import pytest
 
+from covey.backups.selection import ChosenBackup
 from covey.errors import FailedPrecondition
 from covey.feature_level import FEATURE_LEVEL
-from covey.model.backups import Backup
+from covey.model.backups import Backup, SeriesEntry
 from covey.model.objects import BackupSeries, Cluster
 from covey.model.reasons import TaskReason
 from covey.model.states import NodeState
 from manager.backups.planner import request_backups, stamp_attempt
+from manager.backups.restore_plan import plan_restore
 from manager.backups.restore_progress import note_loaded
 from manager.control.nodes import remove_node
 from manager.group.bootstrap.content import restored_content
@@ -157,6 +159,24 @@ def test_a_global_service_runs_only_where_its_data_is_back(cluster: RecoveredClu
     cluster.load(cluster.old_series[1], "x")
     assert sorted(cluster.new_nodes(id)) == ["x", "y"]
     cluster.load(cluster.old_series[2], "z")
+    assert sorted(cluster.new_nodes(id)) == ["x", "y", "z"]
+
+
+def test_a_global_service_does_not_start_empty_while_its_last_volume_is_restored(
+    cluster: RecoveredCluster,
+) -> None:
+    id = cluster.with_backups("db", "mode=global")
+    cluster.lose_all(removed=True)
+    cluster.load(cluster.old_series[0], "x")
+    cluster.load(cluster.old_series[1], "y")
+    last = cluster.old_series[2]
+    chosen = [ChosenBackup(SeriesEntry(last.id, last.source), Backup("0123abcd"))]
+    plan = plan_restore(cluster.tables, chosen, "z", "", force=False)
+    cluster.begin_restore(plan)
+    cluster.wait(40)
+    assert sorted(cluster.new_nodes(id)) == ["x", "y"]
+    cluster.carry_out(plan)
+    cluster.wait(40)
     assert sorted(cluster.new_nodes(id)) == ["x", "y", "z"]
 
 
