@@ -9,14 +9,13 @@ Lexicon's `Client` is not used. It guesses the zone, by the host's resolver or b
 import json
 import logging
 import os
-import re
 import sys
 import sysconfig
 import threading
 import time
 from argparse import ArgumentParser
 from collections.abc import Set
-from importlib import import_module, metadata
+from importlib import import_module
 from ipaddress import ip_address
 from logging.handlers import BufferingHandler
 from pathlib import Path
@@ -55,17 +54,13 @@ def _options(provider: Any, given: dict[str, str]) -> dict[str, Any]:
 
 def install_command(provider: str) -> str:
     """An upgrade replaces the environment of the Debian package, but not the folder that extends it."""
-    extras = (
-        re.match(rf"([\w-]+).*extra == .{provider}.$", each)
-        for each in metadata.requires("dns-lexicon") or ()
-    )
     extension = Path(sysconfig.get_path("purelib"), "covey-plugins.pth")
     pip = (
         f"pip install --target {extension.read_text().strip()}"
         if extension.exists()
         else f"pip --python {sys.executable} install"
     )
-    return " ".join([pip, *(each[1] for each in extras if each)])
+    return " ".join([pip, *import_module("lexicon._private.discovery").list_extras(provider)])
 
 
 def _check_hetzner_action(action: dict[str, Any]) -> bool:
@@ -87,10 +82,9 @@ def _choose_public_zone(provider: Any) -> None:
 
 def _log_in(zone: dict[str, Any], ttl_s: int) -> Any:
     discovery, name = import_module("lexicon._private.discovery"), zone["provider"]
-    is_usable = discovery.find_providers().get(name)
-    if is_usable is None:
+    if name not in discovery.find_providers():
         raise _Unfit(f"dns-lexicon has no provider {name}")
-    if not is_usable:
+    if discovery.find_missing_extras(name):
         raise _Unfit(f"on all managers, run (with python3-pip): {install_command(name)}")
     kind = discovery.load_provider_module(name).Provider
     settings = {
