@@ -35,7 +35,8 @@ class _Unfit(Exception):
 
 
 def _logged_errors() -> str:
-    return "; ".join(each.getMessage() for each in _LOGGED.buffer)
+    errors = ((each.getMessage(), each.exc_info[1] if each.exc_info else None) for each in _LOGGED.buffer)
+    return "; ".join(f"{text}: {error}" if error else text for text, error in errors)
 
 
 def _options(provider: Any, given: dict[str, str]) -> dict[str, Any]:
