@@ -3,6 +3,8 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from covey.backups.selection import ChosenBackup, choose_backups, is_meant
 from covey.derived.bindings import counts_as_written
 from covey.derived.copy_advice import survivors
@@ -103,7 +105,8 @@ def find_slots(view: View, text: str) -> list[SlotData]:
     if spec.mode.kind.everywhere:
         places = [find_node(view, suffix).id] if suffix else places
     else:
-        places = list(dict.fromkeys([*map(str, range(1, max(spec.mode.replicas, 1) + 1)), *places]))
+        numbers = () if spec.mode.kind.job else range(1, spec.mode.replicas + 1)
+        places = list(dict.fromkeys([*map(str, numbers), *places])) or ["1"]
         if suffix and suffix not in places:
             raise InvalidArgument(f"service {service.name} has no slot {suffix!r}; scale it, or name another")
         places = [suffix] if suffix else places
@@ -251,6 +254,7 @@ def _row(known: KnownCopies, copy: KnownCopy, now_ns: int) -> ListedCopy:
     words = {CopyKind.TRASH: "trash", CopyKind.OLD: "old copy", CopyKind.CURRENT: "present files"}
     is_backup = copy.kind in BACKUP_KINDS
     what = copy.kind if is_backup else f"{words.get(CopyKind(copy.kind), copy.kind)} on {copy.place}"
+    copy = copy if copy.kind == CopyKind.TRASH else replace(copy, also_takes=())  # those are in its row
     notes = (*copy_notes(copy, None), *filter(None, [copy.obstacle]))
     name = copy.id if is_backup else _name_of(known, copy)
     return ListedCopy(name, what, (copy.volume,), moment_text(copy, now_ns), notes)

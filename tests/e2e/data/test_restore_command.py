@@ -238,10 +238,10 @@ def test_a_dump_of_postgresql(dev: DevCluster, root: Path) -> None:
             *("--backup-database=postgres", *(f"--env={k}={v}" for k, v in POSTGRES.env.items()), image),
         )
         dev.until("the server", lambda name=name: shell(dev, POSTGRES.health, name), 180)
-    shell(dev, POSTGRES.asking("CREATE TABLE orders AS SELECT generate_series(1, 433)"), "db")
+    shell(dev, POSTGRES.asking("CREATE TABLE sales AS SELECT generate_series(1, 433)"), "db")
     dev.covey("backup", "run", "db", timeout_s=300)
-    shell(dev, POSTGRES.asking("DELETE FROM orders"), "db")
-    count = POSTGRES.asking("SELECT count(*) FROM orders")
+    shell(dev, POSTGRES.asking("DELETE FROM sales"), "db")
+    count = POSTGRES.asking("SELECT count(*) FROM sales")
     restore(dev, "db", "--from", "backup", "--into", "staging")
     assert [shell(dev, count, each) for each in ("db", "staging")] == ["0", "433"]
     restore(dev, "db", code=1)

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, Unavailable
-from covey.model.objects import Service, SpareCopy, Volume
+from covey.model.objects import Service, SpareCopy, Task, Volume
 from covey.model.specs import Mount
 from covey.model.states import MountKind, VolumeState
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -449,6 +449,43 @@ async def test_of_replicas_with_separate_data_the_lost_one_is_meant() -> None:
     await cluster.command()
     assert sorted(cluster.where(id)) == ["a", "b"]
     assert other.id in {each.id for each in cluster.running(id)}
+
+
+async def test_only_the_volume_that_has_vanished_is_restored() -> None:
+    cluster = saved()
+    cluster.lose_volume("c", "more")
+    del cluster.files["c", "more"]
+    await cluster.command()
+    assert cluster.serving() == ("c", "new data", "backup 2")
+
+
+async def test_a_global_service_gets_its_backup_and_then_its_earlier_files() -> None:
+    cluster = RestoringCluster()
+    cluster.add("db", mount("data"), words="mode=global")
+    cluster.write_files("old")
+    cluster.save()
+    cluster.write_files("new")
+    await cluster.command("db.c", "backup")
+    assert cluster.serving() == ("c", "backup 1")
+    assert cluster.said[-1].endswith(f"covey restore db.c --from {cluster.entry_with('new data')}")
+    await cluster.command("db.c", cluster.entry_with("new data"))
+    assert cluster.serving() == ("c", "new data")
+
+
+async def test_a_job_that_runs_is_not_stopped_and_one_that_has_ended_does_not_run_again() -> None:
+    cluster = RestoringCluster()
+    cluster.finishes = lambda task: False
+    id = cluster.add("db", mount("data"), words="mode=replicated-job")
+    cluster.write_files("old")
+    cluster.save()
+    with pytest.raises(FailedPrecondition, match="stop it first"):
+        await cluster.command("db", "backup")
+    cluster.finishes = lambda task: True
+    cluster.settle()
+    tasks = {each.id for each in cluster.tables.all(Task)}
+    await cluster.command("db", "backup")
+    assert (cluster.files["c", "data"], cluster.service(id).stopped) == ("backup 1", False)
+    assert {each.id for each in cluster.tables.all(Task)} <= tasks
 
 
 @pytest.mark.parametrize(
