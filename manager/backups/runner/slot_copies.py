@@ -168,16 +168,17 @@ def _name_of(known: KnownCopies, copy: KnownCopy) -> str:
 def copies_named(view: View, known: KnownCopies, slot: SlotData, text: str) -> list[KnownCopy]:
     """Select what `standby`, the id of an entry of the trash or a node means: at most one copy of each volume.
 
-    A node means its directories, or else the best that it has: those may have gone to its trash meanwhile.
+    A node means its directories, or else what its trash has: those may have gone there meanwhile. It never means a
+    standby, which a node that has returned may have got since.
     """
     found = list[KnownCopy]()
     for name in slot.volumes:
         copies = [each for each in copies_of(known, slot, name) if each.kind not in BACKUP_KINDS]
-        meant = [
-            e for e in copies if _name_of(known, e) == text or (e.node_id == text and not entry_of(view, e))
-        ]
-        there = (e for e in copies if text in (e.node_id, known.node_names.typed(e.node_id)))
-        found += (meant or [e for e in there if not e.is_removed])[:1]
+        there = [e for e in copies if text in (e.node_id, known.node_names.typed(e.node_id))]
+        directories = (each for each in there if each.kind in (CopyKind.OLD, CopyKind.CURRENT))
+        entries = (each for each in there if each.kind == CopyKind.TRASH and not each.is_removed)
+        named = (each for each in copies if _name_of(known, each) == text)
+        found += [*named, *directories, *sorted(entries, key=lambda each: not each.has_own_writes)][:1]
     return found
 
 

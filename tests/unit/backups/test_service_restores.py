@@ -375,6 +375,13 @@ async def test_an_older_copy_is_not_taken_for_a_better_one_that_is_out_of_reach(
     assert cluster.serving() == ("a", "backup 1", "backup 2")
 
 
+async def test_a_node_means_its_old_files_although_it_keeps_the_standby_by_now() -> None:
+    cluster = await after_a_return()
+    cluster.keep_standby("c", "data", "more")
+    await cluster.command("db", "c")
+    assert cluster.serving() == NEW
+
+
 async def test_a_standby_needs_no_destination() -> None:
     cluster = saved()
     cluster.keep_standby("b", "data", "more")
