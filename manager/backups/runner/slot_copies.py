@@ -3,6 +3,8 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from covey.backups.selection import ChosenBackup, choose_backups, is_meant
 from covey.derived.bindings import counts_as_written
 from covey.derived.copy_advice import survivors
@@ -103,7 +105,8 @@ def find_slots(view: View, text: str) -> list[SlotData]:
     if spec.mode.kind.everywhere:
         places = [find_node(view, suffix).id] if suffix else places
     else:
-        places = list(dict.fromkeys([*map(str, range(1, max(spec.mode.replicas, 1) + 1)), *places]))
+        numbers = () if spec.mode.kind.job else range(1, spec.mode.replicas + 1)
+        places = list(dict.fromkeys([*map(str, numbers), *places])) or ["1"]
         if suffix and suffix not in places:
             raise InvalidArgument(f"service {service.name} has no slot {suffix!r}; scale it, or name another")
         places = [suffix] if suffix else places
@@ -165,16 +168,17 @@ def _name_of(known: KnownCopies, copy: KnownCopy) -> str:
 def copies_named(view: View, known: KnownCopies, slot: SlotData, text: str) -> list[KnownCopy]:
     """Select what `standby`, the id of an entry of the trash or a node means: at most one copy of each volume.
 
-    A node means its directories, or else the best that it has: those may have gone to its trash meanwhile.
+    A node means its directories, or else what its trash has: those may have gone there meanwhile. It never means a
+    standby, which a node that has returned may have got since.
     """
     found = list[KnownCopy]()
     for name in slot.volumes:
         copies = [each for each in copies_of(known, slot, name) if each.kind not in BACKUP_KINDS]
-        meant = [
-            e for e in copies if _name_of(known, e) == text or (e.node_id == text and not entry_of(view, e))
-        ]
-        there = (e for e in copies if text in (e.node_id, known.node_names.typed(e.node_id)))
-        found += (meant or [e for e in there if not e.is_removed])[:1]
+        there = [e for e in copies if text in (e.node_id, known.node_names.typed(e.node_id))]
+        directories = (each for each in there if each.kind in (CopyKind.OLD, CopyKind.CURRENT))
+        entries = (each for each in there if each.kind == CopyKind.TRASH and not each.is_removed)
+        named = (each for each in copies if _name_of(known, each) == text)
+        found += [*named, *directories, *sorted(entries, key=lambda each: not each.has_own_writes)][:1]
     return found
 
 
@@ -251,6 +255,7 @@ def _row(known: KnownCopies, copy: KnownCopy, now_ns: int) -> ListedCopy:
     words = {CopyKind.TRASH: "trash", CopyKind.OLD: "old copy", CopyKind.CURRENT: "present files"}
     is_backup = copy.kind in BACKUP_KINDS
     what = copy.kind if is_backup else f"{words.get(CopyKind(copy.kind), copy.kind)} on {copy.place}"
+    copy = copy if copy.kind == CopyKind.TRASH else replace(copy, also_takes=())  # those are in its row
     notes = (*copy_notes(copy, None), *filter(None, [copy.obstacle]))
     name = copy.id if is_backup else _name_of(known, copy)
     return ListedCopy(name, what, (copy.volume,), moment_text(copy, now_ns), notes)

@@ -221,6 +221,18 @@ def test_a_second_loss_takes_the_restored_backups_and_not_those_of_the_empty_sta
     assert (len(first.backups), second.backups, second.skipped) == (2, first.backups, "")
 
 
+def test_a_backup_of_the_empty_start_does_not_end_the_problem_of_the_data_that_it_left(
+    cluster: StampingCluster,
+) -> None:
+    id = cluster.add("db", mount("data"))
+    cluster.lose_node("c")
+    cluster.start_empty(id)
+    cluster.run(8)
+    (node,) = cluster.where(id)
+    cluster.take(RecoveryStep("db", "1", backups=(cluster.save(),), node_id=node, force=True, stop=("db",)))
+    assert "volume data on node c" in cluster.problem("data-left:db")
+
+
 def test_a_recovery_skips_a_service_whose_best_copy_is_in_a_trash(cluster: StampingCluster) -> None:
     cluster.add("db", mount("data"))
     cluster.save()
@@ -254,13 +266,12 @@ def test_a_volume_that_a_service_no_longer_mounts_is_not_missed(cluster: Stampin
     assert "in volume other on" in cluster.problem("data-left:db")
 
 
-@pytest.mark.parametrize("was_running", [True, False])
-def test_the_old_home_is_a_problem_only_if_it_may_have_unsent_writes(was_running: bool) -> None:
+@pytest.mark.parametrize("has_unsent", [True, False])
+def test_the_old_home_is_a_problem_only_if_it_has_unsent_writes(has_unsent: bool) -> None:
     cluster = TrashCluster()
-    if not was_running:
-        cluster.stop(cluster.id)
-        cluster.keep(15)
     cluster.turn("c", NodeState.DOWN)
+    if has_unsent:
+        cluster.add_row("unsent")
     move = cluster.begin_planned(cluster.recovery().switches[0].move)
     cluster.run(1)
     cluster.copy(move)
@@ -270,7 +281,7 @@ def test_the_old_home_is_a_problem_only_if_it_may_have_unsent_writes(was_running
     cluster.turn("c", NodeState.READY)
     (entry,) = cluster.nodes["c"].trash
     found = [each for each in problems_of(cluster) if f"covey trash rm {entry.id}" in each.text]
-    assert [each.is_trouble for each in found] == [True] * was_running
+    assert [each.is_trouble for each in found] == [True] * has_unsent
 
 
 def test_a_standby_at_rest_keeps_up_with_the_stamps_of_backups() -> None:
