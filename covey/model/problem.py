@@ -17,7 +17,7 @@ class ProblemSeverity(StrEnum):
 
 
 class ProblemKind(StrEnum):
-    """The kinds of problems, as in docs/reference/problems.md. Those of one severity are listed in this order."""
+    """The kinds of problems, as in docs/how-to/answer-alerts.md. Those of one severity are listed in this order."""
 
     MANAGER_NOT_JOINED = "manager-not-joined"
     LOG_UNWRITABLE = "log-unwritable"

@@ -9,7 +9,7 @@
 * `releases`: the one piece of advice for the problems of a failed release, and which of them its rollback ends.
 
 A new kind of problem needs a name in `covey.model.problem`, a function from `ProblemFacts` to problems, a line in
-`listing.FINDERS`, and a row in docs/reference/problems.md.
+`listing.FINDERS`, and a row in docs/how-to/answer-alerts.md.
 
 Rules:
 

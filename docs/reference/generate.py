@@ -90,10 +90,10 @@ def commands_page() -> str:
 
     lines = ["# The `covey` command", "", _NOTE.format(source="cli"), ""]
     lines += [
-        "Flags mean what they mean in Docker, with [a few differences](../how-to/come-from-docker-swarm.md#behaviour)."
+        "Flags mean what they mean in Docker, with [a few differences](../how-to/use-docker-clients.md#behaviour)."
     ]
     lines += ["The options of `covey` itself and of `covey compose` go before the name of the command."]
-    lines += ["See also [exit codes](exit-codes.md) and [Tab completion](../how-to/complete-commands.md)."]
+    lines += ["See also [exit codes](interfaces.md#exit-codes) and [Tab completion](../how-to/deploy-on-hosts.md#tab-completion)."]
     anchors = {
         path[1]: "-".join(path) for path, _ in reversed(list(_commands(covey, ("covey",)))) if path[1:]
     }
@@ -231,7 +231,7 @@ _TASK_WORDS = (
     "| tables in force | the node has applied the tables of the task's networks |",
     "| volumes free | no task of the same slot, and none that is to stop, still runs with a named volume that this "
     "task writes to. With start-first, tasks of its own service count only if the volume holds a database. "
-    "A [database server](databases.md) also waits for any other one on its files |",
+    "A [database server](../how-to/keep-data.md#run-a-database) also waits for any other one on its files |",
     "| failed | an action has failed for good |",
     "| stop | whether the container was asked to stop, and whether its grace period is over |",
     "| drain | the step before the stop signal. `ports open`: this node still forwards published ports to the task. "
@@ -358,7 +358,7 @@ _SIGNALS = (
     "`log-level` and `log-format` restart none; those of `state-dir` and `run-dir` need a restart of coveyd |",
     "| `SIGTERM` | stop coveyd and its processes |",
     "",
-    "Containers keep running in both cases. See also [exit codes](exit-codes.md#coveyd).",
+    "Containers keep running in both cases. See also [exit codes](interfaces.md#coveyd).",
 )
 
 
@@ -373,9 +373,9 @@ def rpcs_page() -> str:
     lines += ["| manager, worker | a node with a certificate for this role |"]
     lines += ["| operator | a person with a client certificate |"]
     lines += [
-        "| viewer | the same, [only for reading](../how-to/operate-from-another-machine.md#certificates-that-only-read) |"
+        "| viewer | the same, [only for reading](../how-to/secure-a-cluster.md#certificates-that-only-read) |"
     ]
-    lines += ["| pipeline | the same, [for the images of one stack](../how-to/deploy-from-a-pipeline.md) |"]
+    lines += ["| pipeline | the same, [for the images of one stack](../how-to/deploy-stacks.md#deploy-from-a-pipeline) |"]
     lines += ["| anyone | hosts without a certificate, on the port for joining |", ""]
     public, internal = list[str](), list[str]()
     for method in all_methods():

@@ -34,25 +34,25 @@ SECTIONS = {
     "test_one_node.py": (
         "One node",
         "Starting many containers is limited by CPU time. To see the stages of one start, [ask the "
-        "cluster](../how-to/find-out-why-a-start-is-slow.md).",
+        "cluster](../how-to/troubleshoot.md#a-start-or-an-update-is-slow).",
     ),
     "test_single_containers.py": (
         "Single containers",
-        "[Where their time goes](../explanation/costs.md#single-containers).",
+        "[Where their time goes](../explanation/architecture.md#where-time-and-memory-go).",
     ),
     "test_aged_node.py": (
         "An aged node",
         "Other work on the machine inflates CPU times, and not evenly: if the load average of a run is above the number "
         "of cores, rely only on large differences. Each command runs once before it is measured. Docker's starts "
         "and stops grow mostly with the host's connections and descriptors. "
-        "[What still grows](../explanation/costs.md#an-aged-node).",
+        "[What still grows](../explanation/architecture.md#where-time-and-memory-go).",
     ),
     "test_build_speed.py": ("Building a changed line", ""),
     "test_runtimes.py": ("runc and crun", ""),
     "test_three_nodes.py": (
         "Three nodes",
         "Covey stops a task only after all nodes have stopped sending it connections "
-        "([how](../explanation/updates-and-drains.md)). These tasks have no open connections to wait for.",
+        "([how](../how-to/update-and-roll-back.md#stopping-a-task-without-losing-requests)). These tasks have no open connections to wait for.",
     ),
     "test_managers.py": (
         "Three managers",
@@ -60,7 +60,7 @@ SECTIONS = {
     ),
     "test_large_configs.py": (
         "Large configs on slow links",
-        "[Slow links and disks](../explanation/replication.md#slow-links-and-disks) says what the managers tolerate.",
+        "[Slow links and disks](../explanation/architecture.md#slow-links-and-disks) says what the managers tolerate.",
     ),
     _NOMAD_FILE: (
         "Nomad",
@@ -80,7 +80,7 @@ SECTIONS = {
     "test_short_outages.py": (
         "Short outages",
         "Docker Swarm tolerates longer outages because it takes longer to notice a dead node. Covey does the same with "
-        "[a longer heartbeat period](../explanation/liveness.md#short-outages).",
+        "[a longer heartbeat period](../explanation/architecture.md#short-outages).",
     ),
     "test_placing_speed.py": (
         "Placing tasks",
@@ -88,7 +88,7 @@ SECTIONS = {
     ),
     "test_many_nodes.py": (
         "Many nodes",
-        "[Scale](../explanation/scale.md) says what limits these. For other sizes: `.venv/bin/python -m "
+        "[Scale](../explanation/architecture.md#how-large-a-cluster-can-be) says what limits these. For other sizes: `.venv/bin/python -m "
         "tests.bench.large_cluster NODES TASKS`.",
     ),
     "test_network_speed.py": (
@@ -98,7 +98,7 @@ SECTIONS = {
     ),
     "test_route_speed.py": (
         "Routes",
-        "[What a request costs](../explanation/routes.md#what-a-request-costs) explains these.",
+        "[What a request costs](../how-to/serve-https.md#what-a-request-costs) explains these.",
     ),
     "test_image_speed.py": ("Images without a registry", ""),
     "test_backup_speed.py": (
@@ -122,7 +122,7 @@ SECTIONS = {
 _INTRODUCTION = (
     "This page has a summary, with every row in which Covey is behind, and the tables that other pages cite. "
     "[performance.json](performance.json) has every measurement with its workload, and [Runs](#runs) says when each "
-    "benchmark ran. [Where time and memory go](../explanation/costs.md) explains the figures. Unless a row says "
+    "benchmark ran. [Where time and memory go](../explanation/architecture.md#where-time-and-memory-go) explains the figures. Unless a row says "
     "otherwise, the clusters have `--plain-networks`, as the peers do by default."
 )
 _REMAINING = (
@@ -215,7 +215,7 @@ def readme(run: Run, text: str, note: str) -> str:
         )
     about += (
         " An empty cell was not measured. See [more figures, and the method](docs/reference/performance.md), and "
-        "[what they consist of](docs/explanation/costs.md)."
+        "[what they consist of](docs/explanation/architecture.md#where-time-and-memory-go)."
     )
     blocks = [note, _wrap(about), *_warnings(run), comparison.headlines(side_by_side(run))]
     blocks += [

@@ -1,7 +1,7 @@
 """Conditions: what is wrong with nodes, as their agents report it. Whatever shows them reads them with `in_effect`.
 
 A new kind of trouble needs a name here, a source for `agent/condition_reporter.py`, and a row in
-docs/reference/node-conditions.md. The source reports `NodeCondition(KIND, cause, remedy, effect=EFFECT_...)`. Kinds are
+docs/how-to/answer-alerts.md. The source reports `NodeCondition(KIND, cause, remedy, effect=EFFECT_...)`. Kinds are
 strings and carry their effect, so that managers and commands treat those of newer agents rightly as well.
 
 | Effect | For a node | New tasks | Its running tasks |

@@ -1,4 +1,4 @@
-"""Disks that cannot be written, on workers and managers. The remedies are those of docs/how-to/free-disk-space.md."""
+"""Disks that cannot be written, on workers and managers. The remedies are those of docs/how-to/manage-hosts.md."""
 
 import itertools
 import os
