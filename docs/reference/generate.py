@@ -93,7 +93,9 @@ def commands_page() -> str:
         "Flags mean what they mean in Docker, with [a few differences](../how-to/use-docker-clients.md#behaviour)."
     ]
     lines += ["The options of `covey` itself and of `covey compose` go before the name of the command."]
-    lines += ["See also [exit codes](interfaces.md#exit-codes) and [Tab completion](../how-to/deploy-on-hosts.md#tab-completion)."]
+    lines += [
+        "See also [exit codes](interfaces.md#exit-codes) and [Tab completion](../how-to/deploy-on-hosts.md#tab-completion)."
+    ]
     anchors = {
         path[1]: "-".join(path) for path, _ in reversed(list(_commands(covey, ("covey",)))) if path[1:]
     }
@@ -375,7 +377,9 @@ def rpcs_page() -> str:
     lines += [
         "| viewer | the same, [only for reading](../how-to/secure-a-cluster.md#certificates-that-only-read) |"
     ]
-    lines += ["| pipeline | the same, [for the images of one stack](../how-to/deploy-stacks.md#deploy-from-a-pipeline) |"]
+    lines += [
+        "| pipeline | the same, [for the images of one stack](../how-to/deploy-stacks.md#deploy-from-a-pipeline) |"
+    ]
     lines += ["| anyone | hosts without a certificate, on the port for joining |", ""]
     public, internal = list[str](), list[str]()
     for method in all_methods():

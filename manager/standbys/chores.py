@@ -273,7 +273,9 @@ class Chores:
         if leaving is None or not (leaving.is_leaving and _may_go_to_trash(view, leaving)):
             return
         source = view.get(Volume, leaving.source_id) if spares.is_outdated(view, leaving) else None
-        if source is not None:  # the nodes that have its writes may both have failed unnoticed, so one has to answer
+        if (
+            source is not None
+        ):  # the nodes that have its writes may both have failed unnoticed, so one has to answer
             await read_held(self._nodes, standby_node(source), [leaving.name])
         if not await remove_former(self._nodes, leaving, keep=source is None):
             await self._leader.update(forget)

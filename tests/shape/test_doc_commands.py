@@ -1,8 +1,10 @@
 """The commands of the docs can all be run by `tests/e2e/docs`, which notices wrong output and foreign images."""
 
+import re
+
 import pytest
 
-from tests.support.commands.pages import EXPECTED, ROOT, RUN, blocks
+from tests.support.commands.pages import BLOCK, ROOT
 from tests.support.manual.examples import NAMES, foreign_images, replaced
 from tests.support.manual.running import script_of
 from tests.support.manual.sections import SETTINGS, Command, File, pages, read, sections, settings_of
@@ -12,12 +14,13 @@ SECTIONS_IN_CI = 5
 NEW_CLUSTERS_IN_CI = 2
 
 
-def test_every_page_that_is_run_has_expected_output() -> None:
-    assert {page.name for page in RUN} <= set(EXPECTED), "write commands in console blocks"
+def test_each_block_of_commands_is_run_or_says_why_not() -> None:
+    for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")):
+        for block in BLOCK.finditer(page.read_text()):
+            assert re.fullmatch(r"console( no-run: \S.+)?|sh no-run: \S.+", block["info"]), page.name
 
 
-def test_each_block_of_the_readme_says_what_runs_it() -> None:
-    assert not blocks(ROOT / "README.md")[0]
+def test_the_readme_has_no_section_for_the_runner() -> None:
     assert not read("README", (ROOT / "README.md").read_text(), {})
 
 

@@ -1,4 +1,4 @@
-"""Services across nodes: what the tutorial, which `test_docs_from_the_start.py` runs, does not show."""
+"""Services across nodes: what the tutorial, which `test_sections.py` runs, does not show."""
 
 import pytest
 
