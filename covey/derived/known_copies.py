@@ -1,4 +1,4 @@
-"""Lists all known copies of a volume's data, and ranks them ([ADR 72](../../docs/adr/index.md#72-copies-are-ordered-by-their-history)).
+"""Lists all known copies of a volume's data, and ranks them (ADR 72).
 
 Recovery, the removal of nodes, the cleanup and all advice read this list. It follows the volume's name, never a
 service. An entry's `owner_id` says which of the volumes with that name it has the data of. `copy_ranking` orders it.

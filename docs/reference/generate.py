@@ -94,7 +94,8 @@ def commands_page() -> str:
     ]
     lines += ["The options of `covey` itself and of `covey compose` go before the name of the command."]
     lines += [
-        "See also [exit codes](interfaces.md#exit-codes) and [Tab completion](../how-to/deploy-on-hosts.md#tab-completion)."
+        "See also [exit codes](interfaces.md#exit-codes) and [Tab "
+        "completion](../how-to/deploy-on-hosts.md#tab-completion)."
     ]
     anchors = {
         path[1]: "-".join(path) for path, _ in reversed(list(_commands(covey, ("covey",)))) if path[1:]

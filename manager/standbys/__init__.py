@@ -1,4 +1,4 @@
-"""Keeps the standby copies of volumes ([ADR 71](../../docs/adr/index.md#71-standbys-are-btrfs-snapshots-that-the-leader-carries)).
+"""Keeps the standby copies of volumes (ADR 71).
 
 What decides:
 

@@ -52,7 +52,8 @@ SECTIONS = {
     "test_three_nodes.py": (
         "Three nodes",
         "Covey stops a task only after all nodes have stopped sending it connections "
-        "([how](../how-to/update-and-roll-back.md#stopping-a-task-without-losing-requests)). These tasks have no open connections to wait for.",
+        "([how](../how-to/update-and-roll-back.md#stopping-a-task-without-losing-requests)). These tasks have no "
+        "open connections to wait for.",
     ),
     "test_managers.py": (
         "Three managers",
@@ -88,7 +89,8 @@ SECTIONS = {
     ),
     "test_many_nodes.py": (
         "Many nodes",
-        "[Scale](../explanation/architecture.md#how-large-a-cluster-can-be) says what limits these. For other sizes: `.venv/bin/python -m "
+        "[Scale](../explanation/architecture.md#how-large-a-cluster-can-be) says what limits these. For other sizes: "
+        "`.venv/bin/python -m "
         "tests.bench.large_cluster NODES TASKS`.",
     ),
     "test_network_speed.py": (
@@ -122,7 +124,8 @@ SECTIONS = {
 _INTRODUCTION = (
     "This page has a summary, with every row in which Covey is behind, and the tables that other pages cite. "
     "[performance.json](performance.json) has every measurement with its workload, and [Runs](#runs) says when each "
-    "benchmark ran. [Where time and memory go](../explanation/architecture.md#where-time-and-memory-go) explains the figures. Unless a row says "
+    "benchmark ran. [Where time and memory go](../explanation/architecture.md#where-time-and-memory-go) explains the "
+    "figures. Unless a row says "
     "otherwise, the clusters have `--plain-networks`, as the peers do by default."
 )
 _REMAINING = (

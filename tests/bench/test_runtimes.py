@@ -18,7 +18,8 @@ def cpu_s(host: Host) -> float:
 
 def test_starts(table: Benchmark) -> None:
     table.workload = (
-        "One manager on a [Debian 13 host with systemd](../contributing/index.md#hosts-with-systemd), whose cgroup v2 has no "
+        "One manager on a [Debian 13 host with systemd](../contributing/index.md#hosts-with-systemd), whose cgroup "
+        "v2 has no "
         f"controllers. A service on an overlay network is scaled up by {TASKS} tasks, with each runtime in turn. The "
         "CPU time is the whole host's."
     )
