@@ -32,7 +32,7 @@ Begin with the first row. The other modules are pure functions and small types t
 | the cluster | `cluster` |
 | diagnosis | `diagnosis` |
 | volumes | `volumes`, `volume_states`, `volume_marks`, `binding_owners`, `volume_moves`, `standbys`, `project_data` |
-| the order of copies | `volume_history` |
+| the order of copies, and restores from them | `volume_history`, `service_restores` |
 | tasks that wait for their data | `data_waits`, `data_reports` |
 | backups | `backups`, `backup_schedules`, `backup_coverage`, `chosen_backups` |
 | volumes of several tasks | `volume_sharing`, `database_files` |

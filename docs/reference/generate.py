@@ -242,7 +242,7 @@ _TASK_WORDS = (
     "connections may go on for the service's drain time |",
     "| health | the result of the health check; `none` without a health check |",
     "| awaits its port | it has no health check, and does not [listen on a routed or published port]"
-    "(../how-to/check-health.md#without-a-check) yet |",
+    "(../how-to/run-services.md#without-a-check) yet |",
     "| job done | the container of a job has exited with code 0 |",
     "",
     "A container that exits with code 0 makes the task `COMPLETE`, and any other end makes it `FAILED`.",
