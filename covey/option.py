@@ -8,6 +8,8 @@ shm_bytes: Annotated[int, Option(since=2, label="shm-size", docker="ShmSize", bo
 checks (`covey.validation.errors`), the paths that flags set (`cli.spec.fields`) and the translation into Docker's
 JSON (`covey.docker_json.plain_fields`) derive from them.
 msgspec ignores an `Option`, so it changes no stored byte, and stored values outside their bounds can still be read.
+
+Code that reads the types of the model's fields must look through `Annotated`.
 """
 
 from collections.abc import Callable, Generator, Iterator, Sequence

@@ -36,7 +36,8 @@ def limits_page() -> str:
     lines += [
         "These are the limits, defaults and timeouts that you can meet. A value can be changed only if there is a"
     ]
-    lines += ["flag for it. `covey/limits.py` also has the internal ones."]
+    lines += ["flag for it. The names are those of `covey/limits.py`, which also has the internal ones."]
+    lines += ["A name may end in a unit, such as `_ns`, but each duration is shown with its own."]
     headings, notes = _comments(source)
     values = {name: _shown(name, getattr(limits, name)) for name in shown_limits()}
     section = ""

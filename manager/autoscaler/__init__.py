@@ -12,4 +12,7 @@ A new leader has no samples and no history: it changes nothing until samples com
 A revision for each scaling would flush the history, and be what a rollback undoes. A field of the service would make
 the updates of Docker's clients "out of sequence". So a revision is not constant: nothing may cache its replicas by its
 id. Prometheus as the source of samples would be something else to install and keep running.
+
+Each scaling writes the whole spec to the log. One that is committed at the same moment as an update may be lost; the
+next pass repeats it.
 """

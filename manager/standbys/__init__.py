@@ -24,4 +24,8 @@ Invariants:
 * A standby's node has the truth about what it holds. It writes a standby's time to disk before a switch relies on it.
 * A source sends no files with a lower stamp than its standby has. The managers store that stamp when passes stop.
 * The files of a standby go to the trash. They are deleted at once only if its successor has all their writes.
+
+The time of a standby may be too early, but never too late. While the snapshot stays the same, its node has the time in
+memory, and writes it every ten minutes and at a clean stop. So if that node crashes and the leader changes too, the lag
+can be overstated by ten minutes until the next snapshot. An idle set costs no log entry.
 """

@@ -2,6 +2,9 @@
 
 That is stored in the transaction that makes it so, whichever command or timer is the cause. The orchestrator then
 restarts the service's dependents (`manager.orchestrator.dependents`).
+
+`--no-restart` is stored before the change, because a node's report cannot carry it, and the rewind uses it up. If the
+command is killed before it has changed anything, the flag may still apply to a later start after a data wait.
 """
 
 from msgspec.structs import replace

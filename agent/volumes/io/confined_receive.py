@@ -9,6 +9,8 @@ the root. VIEW is read-only, and has nothing but the snapshot PARENT, at PLACE. 
 stream could make one for the disk.
 
 The mounts end with the process. This imports nothing but the standard library, and so starts fast.
+
+Before Linux 5.18, a clone cannot cross mounts. There, a difference that has one fails, and a whole copy follows.
 """
 
 import ctypes

@@ -87,8 +87,8 @@ def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool
     """Switch tasks to the files that a node has of their volume. Nothing is copied.
 
     Use this to undo a move, or after a task has started without its data. Old files are taken from the node's trash.
-    The volume that the tasks leave goes to the trash, and stays there until you remove it. A task with several volumes
-    takes all of them on that node.
+    The volume that the tasks leave goes to the trash, where it expires, unless it was lost or in doubt. A task with
+    several volumes takes all of them on that node.
 
     If the volume has vanished from the node, or has older files than before, this accepts the files that are there now.
     """

@@ -6,6 +6,11 @@ only file has the key of that series. To change an entry, a new one is appended;
 The backups of a series are in the repository `NAME`. A damaged repository is never repaired: the series continues in
 `NAME.1`, then `NAME.2`, and so on. Backups in the earlier repositories are listed, restored and removed like the
 others.
+
+All repositories are one level below the destination, because a REST server allows two and may need one for its user.
+Listing by the storage's own protocol would need three more clients, and a REST server cannot list at all. restic cannot
+delete a repository, so a removed series leaves an empty one. A leader that dies while it prunes leaves a lock, which
+delays that series by up to 30 minutes.
 """
 
 import asyncio

@@ -1,4 +1,10 @@
-"""Stores, finds and ends the records of switches after a loss. `switch_planner` takes the steps in between."""
+"""Stores, finds and ends the records of switches after a loss. `switch_planner` takes the steps in between.
+
+A record that has ended is the outcome, and a new request deletes all but the newest of those. A restored cluster gets
+no records, so it makes no switch that was confirmed at another time. A record includes the restores that must land on
+the same node, or a task could be left with half of its data. A planned move has no record: going back to the old node
+loses nothing.
+"""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
