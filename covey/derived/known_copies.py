@@ -196,7 +196,7 @@ class KnownCopies:
         volume = history.volume
         if copy.kind == CopyKind.CURRENT:
             return history, Point((volume.id, volume.generation))
-        first_id = volume.forks[0].left.id if volume.forks else volume.id
+        first_id = next((each.left.id for each in volume.forks if each.left.id), volume.id)
         return history, history.point(copy.owner_id or first_id, copy.mark, copy.latest_ns)
 
     def _relation(self, copy: KnownCopy) -> Relation:

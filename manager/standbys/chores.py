@@ -123,6 +123,9 @@ class Chores:
                 yield from self._retried(
                     job.node_id, each.names, "read", partial(read_standbys, self._nodes, job)
                 )
+            for name in (n for n, e in job.volumes.items() if e.fault and not job.progress[n].is_examined):
+                examine = partial(self._examine_source, job, name)
+                yield from self._retried(job.source_node_id, [name], "examine", examine)
 
     def is_obsolete(self, job: Pass) -> bool:
         """Tell whether a pass fills a standby that has gone, or has another node now."""
@@ -273,7 +276,9 @@ class Chores:
         if leaving is None or not (leaving.is_leaving and _may_go_to_trash(view, leaving)):
             return
         source = view.get(Volume, leaving.source_id) if spares.is_outdated(view, leaving) else None
-        if source is not None:  # the nodes that have its writes may both have failed unnoticed, so one has to answer
+        if (
+            source is not None
+        ):  # the nodes that have its writes may both have failed unnoticed, so one has to answer
             await read_held(self._nodes, standby_node(source), [leaving.name])
         if not await remove_former(self._nodes, leaving, keep=source is None):
             await self._leader.update(forget)
@@ -310,6 +315,13 @@ class Chores:
         if name not in _expected_names(view).get(node_id, ()):
             await remove_standbys(self._nodes, node_id, [name])
             self._strays.get(node_id, set()).discard(name)
+
+    async def _examine_source(self, job: Pass, name: str) -> None:
+        """An old disk that lacks a volume may have an earlier standby of it. In the trash, that is listed as a copy."""
+        held = await read_held(self._nodes, job.source_node_id, [name])
+        job.progress[name].source_has_standby = any(each.snapshot_id for each in held)
+        await self._remove_from_source(job, name)
+        job.progress[name].is_examined = True
 
     async def _remove_from_source(self, job: Pass, name: str) -> None:
         await self._leader.barrier()

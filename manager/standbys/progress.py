@@ -37,6 +37,7 @@ class StandbyProgress:
     lacks_snapshot: bool = False  # the source has not made the last one that it was asked for
     needs_restart: bool = False
     source_has_standby: bool = False  # the source's own node holds a standby of this name
+    is_examined: bool = False  # the source has lost the volume, and was asked whether it holds one
     image_error: str = ""
     no_other_node: str = ""
     lack_of_room: str | None = None  # until this leader has checked
@@ -58,6 +59,7 @@ class StandbyProgress:
 
     def note_success(self, due_ms: int) -> None:
         """A pass is complete."""
+        self.is_examined = False
         self.due_ms, self.failures, self.error, self.needs_restart = due_ms, 0, "", False
 
     def note_failure(self, error: str, now_ms: int, *, is_disk_full: bool = False) -> None:

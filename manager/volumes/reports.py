@@ -151,6 +151,11 @@ class _Report:
             after = replace(after, awaits_dump=False, operation=operation)
             is_chosen = not (volume.fault or volume.state is OLD or self._is_unheard)
             after = records.forked(after, volume, Fork(parent=directory.source, discards=is_chosen))
+        if volume.state is NEW and volume.forks and (source := directory.source):
+            # An empty start has come to a node on which a person had just restored files.
+            after = records.forked(after, volume, Fork(parent=source))
+            for binding in draft.find(Binding, BY_REPLACED, source.id):
+                draft.put(replace(binding, replaced_id="") if binding.volume_id == volume.id else binding)
         if after.operation is not None and after.operation.before in (NEW, MISSING):
             after = replace(after, operation=replace(after.operation, before=READY))
         if volume.state in (NEW, MISSING):

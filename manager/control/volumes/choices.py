@@ -317,9 +317,8 @@ class _Chooser:
         files = chosen.files
         if files is not None and not chosen.is_marked:  # its directory keeps that generation under the new id
             chosen = replace(chosen, generation=max(chosen.generation, files.generation))
-        for former in {
-            each.id: each for each in formers if each.id != chosen.id and each.is_written
-        }.values():
+        left = {e.id: e for e in formers if e.id != chosen.id and (e.is_written or e.forks)}
+        for former in left.values() or ([Volume()] if files else []):
             how = Fork(parent=files, parent_ns=chosen.left_ns, discards=former.id in replaced)
             chosen = records.forked(chosen, former, how)
         return chosen

@@ -9,7 +9,7 @@ from covey.backups.selection import ChosenBackup, choose_backups
 from covey.derived.lost_data import choice_after_restore
 from covey.derived.recovery_plan import RecoveryPlan
 from covey.model.assignments import ReportedVolume
-from covey.model.objects import Volume, VolumeMark
+from covey.model.objects import Binding, Volume, VolumeMark
 from covey.v1 import objects_pb2, volumes_pb2
 from covey.v1.node_calls_pb2 import NodeCallResponse
 from covey.wire.codec import to_message
@@ -239,6 +239,8 @@ async def use(world: "CopiesWorld", name: str, node: str, source: str = "", *, a
         use_files(draft, name, node, leader.now_ns(), from_node_id=source, directories=listed, alone=alone)
 
     names = [name]
+    homes = {leader.view.get(Volume, each.volume_id) for each in leader.view.all(Binding)}
+    sound = [(e.home, e.name) for e in homes if e.home != node and world.is_up(e.home) and not e.fault]
     await world.until(lambda: not any(each.retirement for each in leader.view.find(Volume, BY_NODE, node)))
     try:
         await leader.update(choose)
@@ -247,5 +249,9 @@ async def use(world: "CopiesWorld", name: str, node: str, source: str = "", *, a
             disk.restore_entry(entry)
             names.append(entry.name)
         await leader.update(choose)
+    bound = {leader.view.get(Volume, each.volume_id).home + each.name for each in leader.view.all(Binding)}
+    world.rows.discarded |= {
+        (home, each): disk.rows_of(each) for home, each in sound if home + each not in bound
+    }
     world.rows.old_directories.pop((node, name), None)
     world.seen["volume use"] += 1

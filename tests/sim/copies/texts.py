@@ -85,7 +85,12 @@ def _other_advice(view: View, name: str) -> Iterator[Advice]:
 
 
 def names_a_copy(text: str, hints: Sequence[Hint]) -> bool:
-    return any(each.advice.kind is not AdviceKind.START_EMPTY and each.is_in(text) for each in hints)
+    """A plan words its advice for the state after its switches, so an entry of a trash counts by its id."""
+    entries = (e.advice.source.split() for e in hints if e.advice.kind is AdviceKind.RESTORE_TRASH)
+    is_named = any(f"--from {id}" in text for ids in entries for id in ids)
+    return is_named or any(
+        each.advice.kind is not AdviceKind.START_EMPTY and each.is_in(text) for each in hints
+    )
 
 
 def mentions(text: str, words: Sequence[str]) -> bool:

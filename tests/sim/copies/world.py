@@ -89,6 +89,8 @@ class CopiesWorld(StandbysWorld):
 
     def new_disk(self, node: str) -> Disk:
         def on_trashed(entry: TrashEntry) -> None:
+            if not entry.cause.endswith("standby"):
+                self.rows.released |= entry.rows - self.rows.discarded.pop((node, entry.name), entry.rows)
             if (node, entry.name) in self.rows.on_old_disks and not entry.cause.endswith("standby"):
                 self.rows.turned_down.add(Copy(entry.name, "trash entry", node, entry.rows))
 

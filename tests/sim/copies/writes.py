@@ -49,6 +49,8 @@ class WriteChecker:
         self.old_disk_ms: dict[str, float] = {}  # by volume: when it got older files, until it goes on
         self.returned_pins = set[str]()  # "Pins" in the manual: those that an old disk has brought back
         self.turned_down = set[Copy]()  # the files of old disks that the user has replaced by other ones
+        # By node and volume, until they are in the trash: sound files for which the user has chosen these others.
+        self.discarded: dict[tuple[str, str], Rows] = {}
         self.lost_ms = 0.0  # when the files of a disk were last destroyed
         self._written_ms = list[float]()  # by number
         self._counted = set[int]()  # all that were ever expected
