@@ -275,7 +275,8 @@ class NodeVolumes(Protocol):
     async def restore_trashed(self, name: str, number: int, uses: int) -> Sequence[str]:
         """Do as `revert` with any entry of the trash. A removed volume gets its labels back if it gets its name.
 
-        It also gets its mark back, unless a volume of that name is in use on this node.
+        It also gets its mark back, unless a volume of that name is in use on this node. A pinned entry of a named volume
+        is copied if it gets another name, and stays in the trash.
         """
         ...
 

@@ -53,11 +53,13 @@ class Stages:
         self._trash = trash
         self._change = change
 
-    async def fill_from_trash(self, volume: VolumeRecord, entry: TrashedFiles, stage: Path) -> Sequence[str]:
-        """Put the files of an entry into the stage. From another mount they are copied."""
+    async def fill_from_trash(
+        self, volume: VolumeRecord, entry: TrashedFiles, stage: Path, *, copy: bool
+    ) -> Sequence[str]:
+        """Move or `copy` the files of an entry into the stage. From another mount they are always copied."""
         if entry.note.kind is TrashKind.CONTAINER:
             await asyncio.to_thread(remove_whiteouts, entry.files)
-        if await asyncio.to_thread(is_same_mount, entry.root, stage.parent):
+        if not copy and await asyncio.to_thread(is_same_mount, entry.root, stage.parent):
             await self._change(partial(self._trash.folders.take_back, entry, stage))
             return ()
         size = sum((await measure({str(entry.files): entry.id})).values())

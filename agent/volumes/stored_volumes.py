@@ -395,6 +395,8 @@ class StoredVolumes:
         with self._as_busy(name, "restored"), disk_errors(name, "restored"):
             async with self._trash.holding(number) as entry:
                 note = entry.note
+                # The managers follow a copy by its volume's name. Under another one, they would lose sight of it.
+                stays = note.stays and note.is_reported and note.name != name
                 # Under another name, the labels would make it a part of a project, whose `down -v` would remove it.
                 new = VolumeRecord(name, note.labels if note.name == name else {})
                 if is_same := note.kind is TrashKind.VOLUME and note.name == name:
@@ -405,11 +407,17 @@ class StoredVolumes:
                             f"volume {name} has mount options, so its current files cannot be "
                             "moved to the trash; restore into another volume"
                         )
-                    fill = partial(self._stages.fill_from_trash, volume, entry)
+                    fill = partial(self._stages.fill_from_trash, volume, entry, copy=stays)
                     labels = note.labels if is_same else None
                     warnings = await self._replace_files(
                         volume, fill, uses, cause, unwritten=note.unwritten, labels=labels, trashed=note
                     )
+                if stays:
+                    return [
+                        *warnings,
+                        f"trash entry {entry.id} is a pinned copy of volume {note.name}, so it was copied, and stays; "
+                        f"if you do not need it: covey trash rm {entry.id}",
+                    ]
                 await self._trash.delete(entry, f"copied to volume {name}")  # unless it was renamed
                 return warnings
 

@@ -103,7 +103,8 @@ def restore(
     """Restore entries, by id or name, into volumes on their nodes.
 
     A named volume returns with its labels. If the volume exists, its current files go to the trash. A volume in use is
-    refused. For a container, the volume gets the files that it had added or changed.
+    refused. For a container, the volume gets the files that it had added or changed. With --into, the pinned copy of
+    a volume stays in the trash, and the other volume gets a copy of its files.
 
     For the volume of a service, use `covey restore`, which also stops and starts it.
     """

@@ -135,6 +135,7 @@ def cut_off_host(team: Team) -> None:
     for each in strays:
         host.run(f"grep -rq {each} {_VOLUMES}/rescued/data")
     team.covey("volume", "rm", "--force", "rescued")
+    team.covey("trash", "rm", id)
 
 
 def _recover(team: Team, host: Host, take_away: Callable[[], None], saved: Collection[str] = ()) -> str:

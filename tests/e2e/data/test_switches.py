@@ -96,6 +96,7 @@ def test_unsent_writes_can_be_restored_when_the_node_returns(dev: DevCluster) ->
     (entry,) = (e for e in dev.rows("trash", "ls") if (e["node"], e["name"]) == ("w1", "rows"))
     output_of(dev, "trash", "restore", "--into", "rescued", str(entry["id"]))
     assert (rows_file(dev, "w1", "rescued").parent / "unsent").read_text() == "only here"
+    dev.covey("trash", "rm", str(entry["id"]))  # the pinned entry has stayed
     output_of(dev, "volume", "move", "rows", "--to", "w1")
     assert last_rows(until_writing(dev, "w1")) == ["w2"]
 

@@ -143,8 +143,9 @@ async def test_no_call_loses_what_a_task_has_written(a: ContainerBed, b: Contain
     await demote(a, unsent=True)
     (entry,) = await a.runtime.trash.list()
     assert entry.note.pinned
+    before = await trashed(a)
     await a.runtime.volumes.restore_trashed("other", entry.number, 0)
-    assert (files_in(data_of(a, "other")), await trashed(a)) == ({"f": "unsent"}, [])
+    assert (files_in(data_of(a, "other")), await trashed(a)) == ({"f": "unsent"}, before)
 
 
 @with_agents

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from agent.runtime.runtime import Owner
+from agent.volumes.io.volume_trash import RemovalTerms
 from agent.volumes.node_trash import TrashPolicy
 from agent.volumes.node_volumes import VolumeRecord
 from covey.io.waiting import cancel_and_wait
@@ -39,6 +40,24 @@ def test_repeated_restores_give_up_their_own_files_before_those_of_a_task(tmp_pa
 
     with small_disk.mounted(tmp_path / "volumes", "20m"):
         asyncio.run(main())
+
+
+@pytest.mark.parametrize("pin", [RemovalTerms("old", is_permanent=True), RemovalTerms("old", is_marked=True)])
+def test_a_look_at_a_pinned_copy_leaves_it_in_the_trash(tmp_path: Path, pin: RemovalTerms) -> None:
+    async def main() -> None:
+        async with agent_volumes(tmp_path) as volumes:
+            await restore(volumes, "a")
+            entry = (await volumes.remove_as("data", 0, pin)).entry
+            names, reported = sorted(os.listdir(entry.files)), await volumes._trash.report()
+            (warning,) = await volumes.restore_trashed("rescued", entry.number, 0)
+            assert f"covey trash rm {entry.id}" in warning
+            assert sorted(os.listdir(tmp_path / "volumes/rescued/data")) == names != []
+            assert await volumes._trash.report() == reported
+            await volumes.remove("rescued", 0, keep=False)
+            assert not await volumes.restore_trashed("data", entry.number, 0)
+            assert held(tmp_path) == ["a"]
+
+    asyncio.run(main())
 
 
 def test_a_volume_returns_with_its_labels_over_its_successor(tmp_path: Path) -> None:
