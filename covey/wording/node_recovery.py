@@ -11,8 +11,11 @@ from covey.model.quantity import elapsed_text
 from .text import ago, table
 
 
-def plan_text(plan: RecoveryPlan, now_ns: int) -> str:
-    """List each slot with its standby or backup and its node, what the switches give up, and why others are skipped."""
+def plan_text(plan: RecoveryPlan, now_ns: int, *, with_to_do: bool = True) -> str:
+    """List each slot with its standby or backup and its node, what the switches give up, and why others are skipped.
+
+    Without `with_to_do`, the reasons that `to_do_text` has are left to that.
+    """
     if plan.down_at_ns:
         lines = [f"Node {plan.node} is down. If you can start it again, do that instead: it loses nothing."]
     elif plan.is_removed:
@@ -47,8 +50,9 @@ def plan_text(plan: RecoveryPlan, now_ns: int) -> str:
         for each in plan.steps
     ]
     lines += ["", table(("SERVICE", "FROM", "CREATED", "NODE", "ACTION"), rows)]
-    texts = [f"{listed(each.slots)}: {each.skipped or _gives_up(plan, each)}" for each in plan.switches]
-    texts += [f"{each.slot}: {each.skipped}" for each in plan.steps if each.skipped]
+    switches = (each for each in plan.switches if with_to_do or not each.skipped)
+    texts = [f"{listed(each.slots)}: {each.skipped or _gives_up(plan, each)}" for each in switches]
+    texts += [f"{e.slot}: {e.skipped}" for e in plan.steps if e.skipped and (with_to_do or e.is_note)]
     return "\n".join([*lines, *([""] if texts else []), *texts])
 
 

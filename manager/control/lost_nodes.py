@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
+from covey.derived.doubts import unheard_nodes
 from covey.derived.known_copies import down_at_ns
 from covey.derived.lost_data import (
     VolumeBackups,
@@ -87,6 +88,11 @@ def find_lost_node(view: View, text: str) -> LostNode:
         ) from None
     name = NodeNames(view.all(Node)).typed(node.id)
     if node.status.state is not NodeState.DOWN:
+        if node.id in unheard_nodes(view):
+            raise FailedPrecondition(
+                f"node {name} has not reported since the cluster was recovered, but does not count as down yet; "
+                "wait until `covey node ls` says Down, and run this again"
+            )
         lacking = (each for each in view.find(Volume, BY_NODE, node.id) if each.fault)
         if services := sorted({name for each in lacking for name in services_needing(view, each)}):
             recoveries = (Advice(AdviceKind.RECOVER, each) for each in services)

@@ -200,10 +200,14 @@ def _plan_restores(
 
 
 def _unplaced(view: View, lost: LostNode) -> Iterator[RecoveryStep]:
-    """Name the slots that still wait, although their volumes have left the node. The new one may not take them."""
+    """Name the slots that still wait, although their volumes have left the node. The new one may not take them.
+
+    A slot that has lost its data again since is a matter for that loss.
+    """
     for service, slot, _, left in recovered_slots(view):
         tasks = view.find(Task, BY_SERVICE, service.id) if left.home in lost.ids else ()
-        if any(each.slot == slot and awaits_data(each) for each in tasks):
+        waits = any(each.slot == slot and awaits_data(each) for each in tasks)
+        if waits and not any(is_out_of_reach(view, each) for each in volumes_of_slot(view, service, slot)):
             text = f"there is nothing to restore, but it still waits; `covey service why {service.name}` shows why"
             yield RecoveryStep(service.name, str(slot), skipped=text)
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from covey.derived.known_copies import is_up
 from covey.derived.lost_data import last_standbys_on, services_needing
 from covey.errors import Conflict, FailedPrecondition, NotFound
 from covey.model.names import listed, node_name
@@ -20,8 +21,11 @@ from manager.group.roles.raft_group import GroupState
 from manager.images.catalog import only_copies_on
 from manager.raft.entry import Member
 from manager.store.draft import Draft
+from manager.store.lookup import name_of_node
 from manager.store.view import BY_NODE, View
 from manager.volumes.reports import node_removed
+
+from .volumes.switch_plan import without_standby
 
 
 def update_node(
@@ -103,7 +107,13 @@ def _check_standbys(draft: Draft, node: Node, *, force: bool) -> None:
         if force and {node.id, standby_node(volume)} <= unheard:
             continue
         if is_complete(volume) and (services := services_needing(draft, volume)):
-            name, service = node_name(node), services[0]
+            name, service, keeper = node_name(node), services[0], standby_node(volume)
+            if not any(is_up(draft, id) and id not in unheard for id in (node.id, keeper)):
+                raise FailedPrecondition(
+                    f"node {name} has volume {volume.name} of service {service}, whose standby is on node "
+                    f"{name_of_node(draft, keeper)}, which does not answer either; start one of them. If both are "
+                    f"lost, first {without_standby(draft, [volume])}"
+                )
             keep = f"covey node update --availability drain --move-volumes {name}"
             give_up = f"covey service update --standby off {service}"
             if node.status.state is not NodeState.READY:

@@ -278,5 +278,7 @@ class BestCopies(NamedTuple):
         )
         if not better:
             return f"the standby of volume {taken.volume} has only files that were replaced since; {anyway}"
-        has = "may have" if unread else "has"
+        # Stamps rise while a task can write, so only its node can tell whether a directory has more.
+        is_sure = any(each.is_at_hand or each.kind in BACKUP_KINDS for each in better)
+        has = "has" if is_sure else "may have"
         return f"volume {taken.volume} {has} a better copy; {ways_among(self.known, better)}; {anyway}"

@@ -8,6 +8,7 @@ from random import Random
 
 from msgspec.structs import replace
 
+from covey.derived.known_copies import down_at_ns
 from covey.ids import new_id
 from covey.model.binding_owners import is_of_node
 from covey.model.names import node_name
@@ -115,9 +116,11 @@ def leave(
 ) -> Volume:
     """Record the directory with the id of `volume` that stays behind on a node, as an old volume of its own.
 
-    Pass the volume as it was before it got another home.
+    Pass the volume as it was before it got another home. Pinned files on a home that is down are dated by its loss.
     """
     node, is_home = draft.get(Node, node_id), node_id == volume.home
+    if is_home and retirement.is_permanent and not volume.fault:
+        left_ns = left_ns or down_at_ns(node)
     old = Volume(
         unused_id(draft, node_id, volume.name, now_ns),
         name=volume.name,

@@ -82,7 +82,7 @@ def recover(
     restarts = DependentRestarts(host, spared=no_restart)
     earlier = [] if planned else run(lambda: watch_earlier(host, restarts, node=name))
     plan = run(ask)
-    if not confirm_plan(plan, ask, restarts, yes=yes, planned=planned):
+    if not confirm_plan(plan, ask, restarts, yes=yes, planned=planned, ends_with_to_do=True):
         return
     failed = run(lambda: carry_out(host, plan))
     left = run(lambda: ask(plan.is_removed)) if _has_work(plan) else plan
@@ -111,9 +111,13 @@ def confirm_plan(
     *,
     yes: bool,
     planned: bool,
+    ends_with_to_do: bool = False,
 ) -> bool:
-    """Show a plan, and ask on a terminal. Returns whether it is to be carried out. `ask` makes the plan again."""
-    services = _show_plan(plan, restarts)
+    """Show a plan, and ask on a terminal. Returns whether it is to be carried out. `ask` makes the plan again.
+
+    A run that `ends_with_to_do` says there why it has skipped a service, so its plan does not.
+    """
+    services = _show_plan(plan, restarts, with_to_do=planned or not ends_with_to_do)
     if planned:
         echo("This is only a plan; nothing was changed.")
         return False
@@ -130,11 +134,12 @@ def confirm_plan(
     return True
 
 
-def _show_plan(plan: RecoveryPlan, restarts: DependentRestarts) -> list[str]:
+def _show_plan(plan: RecoveryPlan, restarts: DependentRestarts, *, with_to_do: bool = True) -> list[str]:
     """Returns the services that it recovers."""
     slots = [slot for each in plan.switches if not each.skipped for slot in each.slots]
     services = services_of([*slots, *(each.slot for each in plan.steps if not each.skipped)])
-    echo("\n".join([plan_text(plan, time.time_ns()), *run(lambda: restarts.plan(services))]))
+    text = plan_text(plan, time.time_ns(), with_to_do=with_to_do)
+    echo("\n".join([text, *run(lambda: restarts.plan(services))]))
     print_warnings([*switch_warnings(plan), *(text for each in plan.steps for text in each.warnings)])
     return services
 

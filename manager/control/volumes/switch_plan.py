@@ -63,7 +63,7 @@ def plan_switches(
             if not at_ns:
                 raise FailedPrecondition(
                     f"cannot read its standby on node {switch.node_name}; start or check that node, and run this again. "
-                    f"If it is lost too, {_without_standby(view, bundle)}"
+                    f"If it is lost too, {without_standby(view, bundle.sources)}"
                 )
             _check(view, bundle, move, room)
         except FailedPrecondition as refusal:
@@ -110,10 +110,10 @@ def _left_out(bundle: VolumeBundle, move: PlannedMove, restored: Collection[str]
             yield f"{slot.name} also uses volume {listed(others)}, {why}, so its volumes will be from different moments"
 
 
-def _without_standby(view: View, bundle: VolumeBundle) -> str:
+def without_standby(view: View, sources: Sequence[Volume]) -> str:
     """Say how each volume's slots go on without it: by the best other copy, or empty."""
     known, names, steps = KnownCopies(view), NodeNames(view.all(Node)), list[str]()
-    for source in bundle.sources:
+    for source in sources:
         found = [*known.beside(source), *(e for e in known.of_volume(source.name) if e.id == source.id)]
         others = [
             e for e in found if e.kind != CopyKind.STANDBY and not (e.node_id == source.home and e.obstacle)

@@ -3,15 +3,17 @@
 import pytest
 from msgspec.structs import replace
 
-from covey.derived.known_copies import KnownCopies, KnownCopy
+from covey.derived.known_copies import KnownCopies, KnownCopy, down_at_ns
 from covey.derived.recovery_plan import RecoveryStep
+from covey.errors import FailedPrecondition
 from covey.model.backups import Backup, SeriesEntry, series_name
-from covey.model.objects import BackupSeries, Meta, SpareCopy, Volume, VolumeMark
+from covey.model.objects import BackupSeries, Meta, Node, SpareCopy, Volume, VolumeMark
 from covey.model.states import NodeState
 from covey.model.volume_marks import mark_of
 from manager.backups.planner import BackupAttempt, record_end, record_removal, record_success, stamp_attempt
 from manager.control.lost_nodes import find_lost_node
 from manager.control.node_recovery import lost_switches, plan_recovery
+from manager.control.nodes import remove_node
 from manager.store.lookup import get_cluster
 from manager.volumes.doubts import doubt_all
 from manager.volumes.standby_records import with_standbys
@@ -219,6 +221,55 @@ def test_a_second_loss_takes_the_restored_backups_and_not_those_of_the_empty_sta
     assert "on node c" in cluster.recovery(node=node).steps[0].skipped
     (second,) = cluster.recovery("db", node=node).steps
     assert (len(first.backups), second.backups, second.skipped) == (2, first.backups, "")
+
+
+def recovered_once(cluster: StampingCluster) -> str:
+    """Lose node c, restore its backup a while later, and name the new home."""
+    id = cluster.add("db", mount("data"))
+    cluster.save()
+    cluster.raise_stamp(cluster.location("c"))
+    cluster.lose_node("c")
+    cluster.now_ms += 600_000
+    cluster.take(*cluster.recovery().steps)
+    cluster.run(8)
+    (node,) = cluster.where(id)
+    return node
+
+
+def test_the_copy_that_a_restore_leaves_on_a_lost_node_is_dated_by_the_loss(cluster: StampingCluster) -> None:
+    recovered_once(cluster)
+    (left,) = (each for each in cluster.copies() if each.node_id == "c")
+    assert left.at_ns == down_at_ns(cluster.tables.get(Node, "c")) > 0
+
+
+def test_a_copy_on_a_lost_node_only_may_be_better(cluster: StampingCluster) -> None:
+    cluster.lose_node(node := recovered_once(cluster))
+    (step,) = cluster.recovery(node=node).steps
+    assert "may have a better copy" in step.skipped
+
+
+def test_the_plan_of_an_earlier_home_leaves_out_what_another_node_has_lost(cluster: StampingCluster) -> None:
+    cluster.lose_node(recovered_once(cluster))
+    cluster.run(20)
+    assert cluster.recovery().steps == ()
+
+
+@pytest.mark.parametrize("is_recovered", [True, False])
+def test_the_removal_of_a_node_names_the_backup_if_the_standby_is_lost_too(
+    cluster: StampingCluster, is_recovered: bool
+) -> None:
+    cluster.covered("db", mount("data"), saved=True)
+    cluster.save()
+    cluster.send()
+    if is_recovered:
+        cluster.write(doubt_all)
+        with pytest.raises(FailedPrecondition, match="has not reported since the cluster was recovered"):
+            find_lost_node(cluster.tables, "c")
+    for node in "bc":
+        cluster.set_node(node, NodeState.DOWN)
+    with pytest.raises(FailedPrecondition, match=r"restore the backup of .*\(covey restore db") as refusal:
+        cluster.write(lambda draft: remove_node(draft, "c", force=False))
+    assert "--empty" not in str(refusal.value)
 
 
 def test_a_backup_of_the_empty_start_does_not_end_the_problem_of_the_data_that_it_left(

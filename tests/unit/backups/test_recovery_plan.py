@@ -110,6 +110,8 @@ def test_each_slot_that_is_skipped_gets_its_next_step(cluster: LosingCluster) ->
     assert in_order(
         to_do_text(plan, ()), [why["bare.1"], "Only then remove the node: covey node rm c", "node add"]
     )
+    run = plan_text(plan, cluster.now_ns(), with_to_do=False) + to_do_text(plan, ())
+    assert {run.count(f"{slot}: {text}") for slot, text in why.items() if text} == {1}
 
 
 @pytest.mark.parametrize("how", ["removed", "started empty"])
@@ -419,7 +421,8 @@ def test_a_stopped_service_is_restored_again_if_its_new_node_is_lost_too(cluster
     cluster.run(1)
     cluster.take(*cluster.recovery().steps)
     cluster.set_node("a", NodeState.DOWN)
-    cluster.take(*cluster.recovery(node="a").steps)
+    assert "may have a better copy" in cluster.recovery(node="a").steps[0].skipped  # that on node c
+    cluster.take(*cluster.recovery("files", node="a").steps)
     cluster.stop(id, False)
     cluster.run(2)
     assert (cluster.where(id), cluster.recovery().steps) == (["b"], ())
