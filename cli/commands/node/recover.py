@@ -41,8 +41,8 @@ cancel_option = click.option(
     "replaced",
     multiple=True,
     metavar="SERVICE",
-    help="Restore this service even if it has started elsewhere since; repeatable. It is stopped meanwhile, and its "
-    "present files are set aside.",
+    help="Restore this service even if it has started elsewhere since, or has a better copy than the one that this "
+    "takes; repeatable. It is stopped meanwhile, and its present files are set aside.",
 )
 @click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 @cancel_option
