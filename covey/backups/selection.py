@@ -187,8 +187,8 @@ def _saved_beside(
 ) -> list[ChosenBackup]:
     """Choose a backup of each volume that was saved beside a dump, except for the `named_volumes`.
 
-    That is the volume's newest backup. If the user named the dump `by_id`, it is the first backup that is not older
-    than the dump, or else the newest.
+    That is the volume's newest backup. If the user named the dump `by_id`, it is that of its round, else the first
+    that is not older than the dump, or else the newest.
     """
     found = list[ChosenBackup]()
     for series in all_series:
@@ -196,7 +196,8 @@ def _saved_beside(
             continue
         if not by_id:
             _check_readable(series, f"to restore only the dump, specify {dump.series.name}:{dump.backup.id}")
-        later = [each for each in series.backups if by_id and not is_later(dump.backup, each)]
+        later = [e for e in series.backups if by_id and e.round_ns and e.round_ns == dump.backup.round_ns]
+        later += [each for each in series.backups if by_id and not is_later(dump.backup, each)]
         found += [
             ChosenBackup(series, each)
             for each in later[:1] or ([newest_backup(series)] if series.backups else [])

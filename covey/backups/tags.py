@@ -27,6 +27,7 @@ def tags_of(backup: Backup) -> list[str]:
     facts = (
         ("bytes", str(backup.size_bytes)),
         ("order", str(backup.order)),
+        ("round", str(backup.round_ns or "")),
         ("generation", backup.generation),
         ("database", backup.database),
         ("path", backup.path),
@@ -70,6 +71,7 @@ def backup_of(id: str, at_ns: int, tags: Sequence[str], repository: int = 0) -> 
         warnings=bounded_warnings(value for key, value in pairs if key == "warning"),
         task_id=facts.get("task", ""),
         marks=tuple(each for each in marks if max(each.generation, each.stamp) < COUNTER_MAX),
+        round_ns=_number(facts.get("round", "")),
         keeps_through=_number(facts.get("keeps-through", "")),
     )
 

@@ -63,6 +63,7 @@ class Backup(Struct, frozen=True):
     - `protects`: the earlier backups of the series that are protected.
     - `keeps_through`: the backups up to this `order` never expire, because their disk has gone back in time since.
     - `marks`: the id, generation and stamp of each volume that it stands for. Releases up to 0.8.0 noted none.
+    - `round_ns`: names the run that has made it (`covey.backups.rounds`). Releases up to 0.8.0 noted none.
     - `repository`: the number of the series' repository that has the snapshot (see `SeriesEntry`).
 
     Only for a dump:
@@ -102,6 +103,7 @@ class Backup(Struct, frozen=True):
     is_tree: bool = False
     consistent: bool = False
     lacks_database: bool = False
+    round_ns: int = 0
 
 
 class SeriesEntry(Struct, frozen=True):

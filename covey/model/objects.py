@@ -1770,6 +1770,8 @@ class BackupSeries(Part, frozen=True):
     """Why its last backup lacks a database, with the remedy, and since when its backups do."""
     good_marks: Annotated[tuple[VolumeMark, ...], Option(since=9)] = ()
     """Those of its last good backup."""
+    round_ns: Annotated[int, Option(since=9)] = 0
+    """While a backup of a service is due: names its run (`covey.backups.rounds`)."""
 
 
 class SentProblem(Part, frozen=True):

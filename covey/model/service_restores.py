@@ -20,7 +20,8 @@ class ServiceRestorePlan(Struct, frozen=True):
     """The `steps` of a restore, or its `refusal`. The `copies` are listed unless the user has named one of them.
 
     The service `service_id` gets the data, and a `ServiceRestore` with the `id`. The `digest` covers the copies that are
-    taken, the services that stop and the warnings.
+    taken, the services that stop and the warnings. It `is_list` if it is refused only because the service has its data,
+    and no copy was named.
     """
 
     id: str = ""
@@ -31,3 +32,4 @@ class ServiceRestorePlan(Struct, frozen=True):
     steps: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     digest: str = ""
+    is_list: bool = False

@@ -99,7 +99,7 @@ class SeriesEntry(_message.Message):
     def __init__(self, name: _Optional[str] = ..., source: _Optional[_Union[_objects_pb2.BackupSource, _Mapping]] = ..., node: _Optional[str] = ..., backups: _Optional[_Iterable[_Union[Backup, _Mapping]]] = ..., damaged_repositories: _Optional[int] = ..., unreadable: _Optional[str] = ...) -> None: ...
 
 class Backup(_message.Message):
-    __slots__ = ("id", "at_ns", "size_bytes", "by_hand", "order", "generation", "protects", "database", "path", "partial", "beside", "repository", "covers", "warnings", "task_id", "marks", "keeps_through", "is_tree", "consistent", "lacks_database")
+    __slots__ = ("id", "at_ns", "size_bytes", "by_hand", "order", "generation", "protects", "database", "path", "partial", "beside", "repository", "covers", "warnings", "task_id", "marks", "keeps_through", "is_tree", "round_ns", "consistent", "lacks_database")
     ID_FIELD_NUMBER: _ClassVar[int]
     AT_NS_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -118,6 +118,7 @@ class Backup(_message.Message):
     MARKS_FIELD_NUMBER: _ClassVar[int]
     KEEPS_THROUGH_FIELD_NUMBER: _ClassVar[int]
     IS_TREE_FIELD_NUMBER: _ClassVar[int]
+    ROUND_NS_FIELD_NUMBER: _ClassVar[int]
     CONSISTENT_FIELD_NUMBER: _ClassVar[int]
     LACKS_DATABASE_FIELD_NUMBER: _ClassVar[int]
     id: str
@@ -138,9 +139,10 @@ class Backup(_message.Message):
     marks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeMark]
     keeps_through: int
     is_tree: bool
+    round_ns: int
     consistent: bool
     lacks_database: bool
-    def __init__(self, id: _Optional[str] = ..., at_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ..., by_hand: _Optional[bool] = ..., order: _Optional[int] = ..., generation: _Optional[str] = ..., protects: _Optional[_Iterable[_Union[Protection, _Mapping]]] = ..., database: _Optional[str] = ..., path: _Optional[str] = ..., partial: _Optional[bool] = ..., beside: _Optional[_Iterable[str]] = ..., repository: _Optional[int] = ..., covers: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., task_id: _Optional[str] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ..., keeps_through: _Optional[int] = ..., is_tree: _Optional[bool] = ..., consistent: _Optional[bool] = ..., lacks_database: _Optional[bool] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., at_ns: _Optional[int] = ..., size_bytes: _Optional[int] = ..., by_hand: _Optional[bool] = ..., order: _Optional[int] = ..., generation: _Optional[str] = ..., protects: _Optional[_Iterable[_Union[Protection, _Mapping]]] = ..., database: _Optional[str] = ..., path: _Optional[str] = ..., partial: _Optional[bool] = ..., beside: _Optional[_Iterable[str]] = ..., repository: _Optional[int] = ..., covers: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., task_id: _Optional[str] = ..., marks: _Optional[_Iterable[_Union[_objects_pb2.VolumeMark, _Mapping]]] = ..., keeps_through: _Optional[int] = ..., is_tree: _Optional[bool] = ..., round_ns: _Optional[int] = ..., consistent: _Optional[bool] = ..., lacks_database: _Optional[bool] = ...) -> None: ...
 
 class Protection(_message.Message):
     __slots__ = ("id", "until_ns", "cause")
@@ -245,7 +247,7 @@ class RestoreServiceResponse(_message.Message):
     def __init__(self, plan: _Optional[_Union[ServiceRestorePlan, _Mapping]] = ..., progress: _Optional[_Union[BackupProgress, _Mapping]] = ...) -> None: ...
 
 class ServiceRestorePlan(_message.Message):
-    __slots__ = ("id", "service_id", "slot", "copies", "refusal", "steps", "warnings", "digest")
+    __slots__ = ("id", "service_id", "slot", "copies", "refusal", "steps", "warnings", "digest", "is_list")
     ID_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     SLOT_FIELD_NUMBER: _ClassVar[int]
@@ -254,6 +256,7 @@ class ServiceRestorePlan(_message.Message):
     STEPS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     DIGEST_FIELD_NUMBER: _ClassVar[int]
+    IS_LIST_FIELD_NUMBER: _ClassVar[int]
     id: str
     service_id: str
     slot: str
@@ -262,7 +265,8 @@ class ServiceRestorePlan(_message.Message):
     steps: _containers.RepeatedScalarFieldContainer[str]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     digest: str
-    def __init__(self, id: _Optional[str] = ..., service_id: _Optional[str] = ..., slot: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[ListedCopy, _Mapping]]] = ..., refusal: _Optional[str] = ..., steps: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., digest: _Optional[str] = ...) -> None: ...
+    is_list: bool
+    def __init__(self, id: _Optional[str] = ..., service_id: _Optional[str] = ..., slot: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[ListedCopy, _Mapping]]] = ..., refusal: _Optional[str] = ..., steps: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., digest: _Optional[str] = ..., is_list: _Optional[bool] = ...) -> None: ...
 
 class ListedCopy(_message.Message):
     __slots__ = ("name", "what", "volumes", "moment", "notes")

@@ -297,6 +297,10 @@ def _update_series(
         owed_ns = 0 if stopped and has_dump(spec) else series.owed_ns  # no task runs that could make the dump
         if due := due_ns(times, now_ns):
             times, owed_ns = past_due(times, spec.backup.schedule, now_ns), owed_ns or due
+        # One that still waits for its turn stays in the round of the series that have had theirs.
+        round_ns = 0 if due and (series.failures or series.ends_by_ns) else series.round_ns
+        is_due = item.source.service and cluster.volumes_migrated and (owed_ns or _is_wanted(series))
+        series = replace(series, round_ns=(round_ns or now_ns) if is_due else 0)
         if (series := replace(series, schedule=times, owed_ns=owed_ns)) != before:
             draft.put(series)
     return {name: each.item for name, each in items.items()}
@@ -537,7 +541,8 @@ def request_backups(draft: Draft, service: Service, now_ns: int) -> list[BackupS
     check_not_paused(draft, "making backups")
     items = service_items(draft, cluster)
     items = {name: e for name, e in items.items() if any(each.id == service.id for each in e.services)}
-    if not (asked := _ask(draft, _update_series(draft, cluster, items, now_ns))):
+    round_ns = now_ns if cluster.volumes_migrated else 0
+    if not (asked := _ask(draft, _update_series(draft, cluster, items, now_ns), round_ns)):
         if why := why_unscheduled(draft, cluster, service, spec):
             raise FailedPrecondition(f"service {service.name} has no scheduled backups: {why}")
         if service.unloaded:
@@ -565,10 +570,10 @@ def request_cluster_backups(draft: Draft, now_ns: int) -> list[BackupSeries]:
     return _ask(draft, _update_series(draft, cluster, own_items(draft, cluster), now_ns))
 
 
-def _ask(draft: Draft, names: Iterable[str]) -> list[BackupSeries]:
+def _ask(draft: Draft, names: Iterable[str], round_ns: int = 0) -> list[BackupSeries]:
     """Ask for the next attempt of each series. A running attempt does not count, as it began before the request."""
     found = filter(None, [draft.get(BackupSeries, name) for name in names])
-    asked = [replace(each, wanted=each.attempts + 1) for each in found]
+    asked = [replace(each, wanted=each.attempts + 1, round_ns=round_ns) for each in found]
     for series in asked:
         draft.put(series)
     return asked

@@ -291,6 +291,7 @@ class Attempts:
             lacks_database=bool(saved.unsaved),
             task_id=item.slot.task.id if ephemeral and item.slot.task else "",
             by_hand=attempt.by_hand,
+            round_ns=attempt.series.round_ns,
             generation=item.generation,
             marks=tuple(attempt.marks),
             database="" if item.source.volume else item.spec.backup_database,

@@ -5,14 +5,19 @@ from contextlib import nullcontext
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+from msgspec.structs import replace
 
 from covey.archives.entry import ArchivedKind, ArchiveEntry
 from covey.backups.selection import choose_backups
+from covey.backups.tags import backup_of, tags_of
 from covey.model.backups import Backup, SeriesEntry
 from covey.model.objects import BackupSource
 from covey.v1.backups_pb2 import BackupFilesRequest
+from manager.backups.planner import request_backups
 from manager.backups.restore_warnings import left_out_warnings
 from manager.backups.runner.file_server import BackupFileServer
+from tests.support.planners.backup_clusters import LosingCluster
+from tests.support.planners.data_cluster import mount
 
 
 def series(volume: str, *minutes: int, slot: str = "1", **facts: object) -> SeriesEntry:
@@ -73,6 +78,48 @@ def test_a_volume_without_a_whole_backup_in_the_round_stays_and_is_named(files: 
     assert chosen([DATA, files], "app:data1.") == ["data1"]
     (said,) = warnings([DATA, files], "app:data1.")
     assert "volume files of app.1, which has no whole backup of that time" in said
+
+
+@pytest.mark.parametrize("minutes", [(0, 77, 97, 98), (0, 77, 97, 170), (0, 9000, 5, 1)])
+def test_the_stored_round_counts_whatever_the_times_are(minutes: tuple[int, ...]) -> None:
+    def of_rounds(volume: str, *minutes: int, **facts: object) -> SeriesEntry:
+        found = series(volume, *minutes, **facts)
+        stored = (
+            replace(each, id=f"{volume or 'dump'}{n}.", round_ns=n) for n, each in enumerate(found.backups, 1)
+        )
+        return replace(found, backups=tuple(backup_of(e.id, e.at_ns, tags_of(e)) for e in stored))
+
+    found = [of_rounds("data", *minutes[::2]), of_rounds("files", *minutes[1::2])]
+    dump = of_rounds("", 50, 60, beside=(DATA.name, FILES.name))
+    for n in (1, 2):
+        assert (
+            chosen(found, f"app:data{n}.")
+            == chosen(found, f"app:files{n}.")[::-1]
+            == [f"data{n}", f"files{n}"]
+        )
+        for name in (f"app:data{n}.", f"app:dump{n}."):
+            assert chosen([dump, *found], name) == [f"dump{n}", f"data{n}", f"files{n}"]
+    assert chosen([found[0], FILES], "app:data1.") == ["data1"]
+
+
+@pytest.mark.parametrize("by_hand", [False, True])
+def test_the_attempts_of_one_run_share_a_round_however_late_they_begin(by_hand: bool) -> None:
+    cluster, rounds = LosingCluster(), list[int]()
+    id = cluster.add("db", mount("data"), mount("more"), saved=False)
+    cluster.back_up(id, "0 3 * * * keep-last=1")
+    cluster.begun()
+    for _ in range(2):
+        if by_hand:
+            cluster.call(lambda draft: request_backups(draft, cluster.service(id), cluster.now_ns()))
+        waiting = cluster.begun(0 if by_hand else 86_400)
+        if not by_hand:  # it is tried again
+            cluster.finish(waiting.pop(), "the disk is full")
+        while waiting := waiting + cluster.begun(900):
+            rounds.append((attempt := waiting.pop()).series.round_ns)
+            cluster.finish(attempt)
+    half = len(rounds) // 2
+    assert all(rounds)
+    assert [len(set(each)) for each in (rounds[:half], rounds[half:], rounds)] == [1, 1, 2]
 
 
 def test_one_series_gets_the_command_for_all() -> None:
