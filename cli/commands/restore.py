@@ -88,7 +88,21 @@ def restore(
             raise click.UsageError(f"{option} is empty; give it a value, or leave it out")
     request = RestoreServiceRequest(name=name, copies=copies, node=node, command=command.strip(), into=into)
     restarts = DependentRestarts(host, spared=no_restart)
-    call = _Restore(host, request, restarts)
+    try:
+        _plan_and_restore(_Restore(host, request, restarts), request, restarts, planned=planned, yes=yes)
+    except _OnlyListed as listing:
+        if yes:  # whoever confirms a restore expects one
+            raise
+        print_notes([f"nothing was restored: {listing}"])
+
+
+class _OnlyListed(FailedPrecondition):
+    """The service has its data, and no copy was named."""
+
+
+def _plan_and_restore(
+    call: "_Restore", request: RestoreServiceRequest, restarts: DependentRestarts, *, planned: bool, yes: bool
+) -> None:
     if planned or (is_terminal(0) and not yes):
         request.only_plan = True
         run(call.follow)
@@ -98,7 +112,7 @@ def restore(
         if not click.confirm(f"Restore {call.plan.slot}?", err=True):
             raise click.ClickException("nothing was restored")
         request.only_plan, request.digest = False, call.plan.digest
-    receiver = into or name
+    receiver = request.into or request.name
     restarts.begin_now([receiver, receiver.rpartition(".")[0] or receiver])
     with restarts.reporting():
         call.carry_out()
@@ -142,7 +156,7 @@ class _Restore:
             echo("\n".join([f"Plan for {plan.slot}:", *steps, *dependents]))
         self._warn(*plan.warnings)
         if plan.refusal:
-            raise FailedPrecondition(plan.refusal)
+            raise (_OnlyListed if plan.is_list else FailedPrecondition)(plan.refusal)
 
     def carry_out(self) -> None:
         """Restore, and wait until the service serves. After a failure, report the stored outcome."""

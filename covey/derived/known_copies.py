@@ -440,7 +440,7 @@ class KnownCopies:
 
     def _entries_with(self, spare: SpareCopy, current: Sequence[Volume]) -> Iterator[SpareCopy]:
         """Yield the entries of the other volumes of its slots that are in that trash, and of the same moment."""
-        for name in self._left_behind(spare.node_id, current) if spare.files_ns else ():
+        for name in sorted({each.name for each in self._companions(current)}) if spare.files_ns else ():
             for each in self._spares.get(name, ()):
                 is_alike = abs(each.files_ns - spare.files_ns) <= limits.copy_moments_apart_ns
                 if is_alike and each.node_id == spare.node_id and not each.is_removed:

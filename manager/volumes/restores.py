@@ -19,7 +19,7 @@ from covey.model.updates.stable_revision import stable_revision
 from covey.model.volumes import local_mounts, volume_name
 from covey.wording.advice import advice_command, undo_command
 from manager.store.draft import Draft
-from manager.store.view import BY_BOUND, BY_STATE, BY_VOLUME, View
+from manager.store.view import BY_BOUND, BY_NAME, BY_STATE, BY_VOLUME, View
 
 from . import records
 from .homes import Indexed
@@ -56,6 +56,12 @@ def restoring_text(view: View, service: str, volumes: Sequence[Volume]) -> str:
     """Say that the restore of these volumes has not finished, and how to finish or undo it."""
     names, operations = NodeNames(view.all(Node)), [each.operation for each in volumes if each.operation]
     nodes = listed(sorted({names.shown(each.to_node_id) for each in operations}))
+    restores = (each.restore for each in view.find(Service, BY_NAME, service))
+    if any(e and not e.has_ended and e.id in {each.id for each in operations} for e in restores):
+        return (
+            f"service {service} cannot start on node {nodes} yet: `covey restore` is still running, or is being undone; "
+            f"wait for its end. If that node is lost: `covey restore {service}`"
+        )
     finish = dict.fromkeys(advice_command(each.finish, names) for each in operations if each.finish)
     undo = [each.undo for each in operations if each.undo]
     accept = advice_command(Advice(AdviceKind.START_EMPTY, service), names)

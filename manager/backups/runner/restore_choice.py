@@ -27,8 +27,9 @@ from manager.store.lookup import name_of_node
 from manager.store.view import View
 from manager.volumes.restores import is_restoring
 
+from .left_behind import LeftBehind, left_volumes, running_on
 from .refusals import checked_backups
-from .service_restore_plan import CopyFiles, Part, PartPlanner, SwitchPart, UsePart, Wishes, WritePart
+from .service_restore_plan import CopyFiles, Part, PartPlanner, SwitchPart, Wishes, WritePart
 from .slot_copies import (
     SlotData,
     backup_name,
@@ -97,6 +98,11 @@ class RestoreChoice:
         slots = () if self._query.copies else self._slots
         return [copy for e in slots for name in e.volumes for copy in copies_of(self._known, e, name)]
 
+    def standbys(self) -> list[KnownCopy]:
+        """List the standbys that it may take or list, and those of lost volumes, which may be better than its copy."""
+        rivals = (copy for e in self._slots for name in e.lacks for copy in copies_of(self._known, e, name))
+        return [each for each in (*self.candidates(), *rivals) if each.kind == CopyKind.STANDBY]
+
     def switches(self, standbys: Sequence[KnownCopy]) -> list[PlannedMove]:
         """Return what has to be read of some standbys. Those of one slot are read together."""
         nodes = {each.owner_id: each.node_id for each in standbys}
@@ -118,7 +124,7 @@ class RestoreChoice:
             self._select_for_another()
         elif not query.copies:
             self._slot = slot = only_slot(slots, [each for each in slots if not each.has_data])
-            self.refusal = self._select_best(slot)
+            self.refusal = self._select_best(slot) or self._removed_later(slot)
         elif not self.needs_backups:
             self._slot = slot = only_slot(slots, [each for each in slots if all(self._named(each))])
             self._copies = [copy for some in self._named(slot) for copy in some]
@@ -134,6 +140,9 @@ class RestoreChoice:
     def _select_best(self, slot: SlotData) -> str:
         shown, is_unloaded = slot.target.shown, slot.place in slot.service.unloaded
         if slot.has_data:
+            rows = listed_copies(self._view, self._known, slot, series_of(self._view, slot, self._found), 0)
+            if not (rows or self._unreadable):
+                return f"{shown} has its data, and no other copy of that is known"
             return f"{shown} has its data; to replace that, name a copy: covey restore {self._query.name} --from COPY"
         away = (e for e in slot.bound if e.operation and e.operation.to_node_id != e.home and is_restoring(e))
         if back := next((each for each in away if not is_lost(self._view, each)), None):
@@ -163,6 +172,21 @@ class RestoreChoice:
             self.warnings.append(f"volume {listed(rest)} has no copy, so {shown} goes on waiting for that")
             return ""
         return refusal
+
+    def _left_behind(self, slot: SlotData) -> LeftBehind:
+        backups = () if self._query.into else self._backups  # they are no copies of this slot's data
+        return LeftBehind(self._view, self._known, slot, self._copies, backups)
+
+    def _removed_later(self, slot: SlotData) -> str:
+        """Refuse to pass over the last files of a removed volume. Only the user knows whether they are good."""
+        left = self._left_behind(slot)
+        if not (removed := left.removed_later()):
+            return ""
+        older = f"covey restore {slot.target.shown} --from {BACKUP}"
+        return (
+            f"{left.removed_text(removed)}\nTo go on with the older copy all the same: "
+            f"{left.command(self._copies) if self._copies else older}"
+        )
 
     def _best_copies(self, slot: SlotData) -> dict[str, KnownCopy | None]:
         """Return the best copy of each volume that a slot lacks. A recovered cluster may not know its last backups."""
@@ -247,6 +271,7 @@ class RestoreChoice:
             accepted += checked_backups(self._view, self._found, self._backups, accepts_risk, risk_code)
             self._plan_backups(planner)
         self.parts, self.warnings = planner.parts, [*self.warnings, *accepted, *planner.warnings]
+        self.warnings += self._left_behind(self.receiver).warnings()
 
     def _plan_backups(self, planner: PartPlanner) -> None:
         view, query, chosen = self._view, self._query, self._backups
@@ -294,12 +319,25 @@ class RestoreChoice:
             if self._unreadable and self._unreadable not in self.refusal:
                 warnings += (f"the backups cannot be read: {self._unreadable}",)
         if slot is None or self.refusal:
-            return ServiceRestorePlan(id, copies=rows, refusal=self.refusal, warnings=warnings)
+            is_list = slot is not None and slot.has_data and not (self._query.copies or self._query.into)
+            return ServiceRestorePlan(
+                id, copies=rows, refusal=self.refusal, warnings=warnings, is_list=is_list
+            )
         written = (each.plan for each in self.parts if isinstance(each, WritePart))
-        stop = sorted({each.name for plan in written for each in services_to_stop(view, plan)})
+        left = left_volumes(view, slot, self.parts[0].node.id)
+        users = {each.name for plan in written for each in services_to_stop(view, plan)}
+        stop = sorted(users | running_on(view, left))
         steps = [f"stop {listed(stop)}"] if stop else []
         steps += (step for part in self.parts for step in self._steps(part, now_ns))
-        steps.append(f"start {listed(stop or [slot.service.name])}")
+        steps += self._left_behind(slot).steps(self._equal_at)
+        names = {e.name for part in self.parts if isinstance(part, WritePart) for e in part.plan.volumes}
+        had = (e.name for e in slot.bound if e.is_written and (e in left or e.name in names))
+        if kept := [name for name in had if name not in (*slot.lacks, *self.unkept)]:
+            steps.append(
+                f"keep the present files of volume {listed(kept)} in the trash, where they expire, and print the "
+                "command that brings them back"
+            )
+        steps.append(f"start {listed(sorted({*stop, slot.service.name}))}")
         taken = [*(each.id for each in self._copies), *(each.backup.id for each in self._backups)]
         digest = sha256(repr((slot.target.shown, taken, stop, len(warnings))).encode()).hexdigest()[:16]
         return ServiceRestorePlan(
@@ -307,19 +345,15 @@ class RestoreChoice:
         )
 
     def _steps(self, part: Part, now_ns: int) -> Iterator[str]:
-        node, slot = node_name(part.node), self.receiver
+        node = node_name(part.node)
         if isinstance(part, SwitchPart):
             names, moment = part.move.volumes, moment_text(KnownCopy(at_ns=part.move.equal_at_ns), now_ns)
             yield f"switch volume {listed(names)} to the standby on node {node}, of {moment}"
         else:
-            names = tuple(e.name for e in (part.files if isinstance(part, UsePart) else part.plan.volumes))
             yield from (self._files_step(each, node, now_ns) for each in part.files)
         for series, backup in part.plan.chosen if isinstance(part, WritePart) else ():
             moment = moment_text(KnownCopy(at_ns=backup.at_ns), now_ns)
             yield f"restore {source_text(series.source)} on node {node}, from backup {backup.id} of {moment}"
-        had = (e.name for e in slot.bound if e.name in names and e.is_written and e.name not in slot.lacks)
-        if kept := [name for name in had if name not in self.unkept]:
-            yield f"keep the present files of volume {listed(kept)} in the trash, where they expire"
 
     def _files_step(self, files: CopyFiles, node: str, now_ns: int) -> str:
         source, entry = name_of_node(self._view, files.node_id), files.entry

@@ -19,7 +19,7 @@ from covey.client.volumes import NodeVolume, volume_from
 from covey.derived.lost_data import for_slot
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.waiting import Poll
-from covey.model.backups import time_text
+from covey.model.backups import SeriesEntry, time_text
 from covey.model.names import listed, node_name
 from covey.model.node_names import NodeNames
 from covey.model.objects import Advice, Node, Service, Task, Volume, VolumeMark
@@ -69,6 +69,7 @@ from .restore_stops import start_after
 TASK_POLL_S = 0.2
 TAKEOVER_WAIT_S = 15.0  # for a waiting task to be assigned to the restored volumes
 RETIRE_WAIT_S = 60.0  # for old volumes to go to the trash
+SET_ASIDE = "the previous files are set aside in the trash; to get them back: "
 
 
 class StatementsFailed(FailedPrecondition):
@@ -122,8 +123,7 @@ class Restorer:
         return undo_command(list(self._undo.values()), NodeNames(self._store.all(Node)))
 
     def _undo_notes(self) -> list[pb.BackupProgress]:
-        text = "the previous files are set aside in the trash; to get them back: "
-        return [pb.BackupProgress(note=text + self._undo_command())] if self._undo else []
+        return [pb.BackupProgress(note=SET_ASIDE + self._undo_command())] if self._undo else []
 
     def _note_complete(self, draft: Draft) -> None:
         """Add to the transaction after which the slot may serve the restored data."""
@@ -333,9 +333,10 @@ class Restorer:
                 await self._store.update(
                     partial(record_restore_error, name=chosen.series.name, text=str(error))
                 )
-            raise FailedPrecondition(
-                f"{error}; name another backup as SERIES:BACKUP (`covey backup ls {chosen.series.name}` lists them)"
-            ) from None
+            raise FailedPrecondition(f"{error}; {self._other_backup(chosen.series)}") from None
+
+    def _other_backup(self, series: SeriesEntry) -> str:
+        return f"name another backup as SERIES:BACKUP (`covey backup ls {series.name}` lists them)"
 
     async def _prepare(self) -> list[pb.BackupProgress]:
         """Read the volumes as they are, and return the warnings to show before any is written."""

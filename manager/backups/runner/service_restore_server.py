@@ -13,7 +13,6 @@ from random import Random
 
 from msgspec.structs import replace
 
-from covey.derived.known_copies import CopyKind
 from covey.derived.lost_data import for_slot
 from covey.errors import CoveyError, Refused, Unavailable
 from covey.ids import new_id
@@ -107,8 +106,7 @@ class ServiceRestoreServer:
         choice, poll = RestoreChoice(self._store, query), Poll(POLL_S, TRASH_WAIT_S)
         while any(is_on_its_way(self._store, each) for each in choice.candidates()) and await poll.again():
             choice = RestoreChoice(self._store, query)
-        standbys = [each for each in choice.candidates() if each.kind == CopyKind.STANDBY]
-        equal_at = await self._tools.standbys.read_times(choice.switches(standbys))
+        equal_at = await self._tools.standbys.read_times(choice.switches(choice.standbys()))
         found, unreadable = list[SeriesEntry](), ""
         try:
             found = await self._series(choice) if choice.needs_backups else []

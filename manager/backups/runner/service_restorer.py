@@ -15,11 +15,24 @@ from covey.backups.selection import ChosenBackup
 from covey.client.volume_choices import directory_from
 from covey.client.volume_restores import not_kept_warnings
 from covey.client.volumes import volume_from
+from covey.derived.lost_data import for_slot
 from covey.errors import CoveyError, FailedPrecondition, NotFound
 from covey.io.waiting import Poll
 from covey.model.assignments import ReportedVolume
+from covey.model.backups import SeriesEntry
 from covey.model.names import listed, node_name
-from covey.model.objects import Advice, EarlierFiles, Service, Task, UnpackedFiles, Volume, VolumeMark
+from covey.model.node_names import NodeNames
+from covey.model.objects import (
+    Advice,
+    EarlierFiles,
+    Node,
+    Service,
+    SpareCopy,
+    Task,
+    UnpackedFiles,
+    Volume,
+    VolumeMark,
+)
 from covey.model.services.slot_key import slot_number
 from covey.model.states import VolumeState
 from covey.model.volume_moves import PlannedMove
@@ -27,6 +40,7 @@ from covey.v1 import backups_pb2 as pb
 from covey.v1 import volumes_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.trash_pb2 import ListTrash, RestoreTrash
+from covey.wording.advice import undo_command
 from manager.backups.restore_plan import RestoredVolume
 from manager.backups.restore_progress import failed_loads
 from manager.control.volumes.choices import InTrash
@@ -40,11 +54,12 @@ from manager.volumes.records import at_place
 from manager.volumes.restores import accept_restores
 
 from .destination_access import DestinationAccess
+from .left_behind import is_retiring, left_volumes, ways_to_undo
 from .load_lease import loading_dump
 from .node_files import POLL_S, NodeFiles, load_request
 from .restore_records import amend_record, end_record, open_slot, record_of, retire_unused
 from .restore_undo import wait_for_report
-from .restorer import Restorer, StatementsFailed
+from .restorer import RETIRE_WAIT_S, SET_ASIDE, Restorer, StatementsFailed
 from .service_restore_plan import CopyFiles, Part, SwitchPart, UsePart, WritePart, use_copies
 from .slot_copies import SlotData, slot_data
 
@@ -126,6 +141,8 @@ class ServiceRestorer:
 
     async def run(self, parts: Sequence[Part]) -> ProgressSteps:
         """Carry out the parts in their order."""
+        slot, earlier = self._slot(), {each.id for each in self._store.all(SpareCopy)}
+        left = [each for each in left_volumes(self._store, slot, parts[0].node.id) if each.is_written]
         for part in parts:
             self._is_last = part is parts[-1]
             if isinstance(part, SwitchPart):
@@ -135,6 +152,23 @@ class ServiceRestorer:
             async with aclosing(steps):
                 async for step in steps:
                     yield step
+        if left:
+            yield await self._undo_note(slot, left, earlier)
+
+    async def _undo_note(
+        self, slot: SlotData, left: Sequence[Volume], earlier: set[str]
+    ) -> pb.BackupProgress:
+        """Say how to go back to the volumes that a slot has `left` on another node, once they are in its trash."""
+        store, poll = self._store, Poll(POLL_S, RETIRE_WAIT_S)
+        while any(is_retiring(store, each) for each in left) and await poll.again():
+            pass
+        ways = [for_slot(store, e, slot.service, slot.place) for e in ways_to_undo(store, left, earlier)]
+        if len(ways) < len(left):
+            return pb.BackupProgress(
+                warning=f"the previous files are not in the trash of node {name_of_node(store, left[0].home)} yet; "
+                f"`covey restore {slot.target.shown}` lists the copies"
+            )
+        return pb.BackupProgress(note=SET_ASIDE + undo_command(ways, NodeNames(store.all(Node))))
 
     def _slot(self) -> SlotData:
         service, record = record_of(self._store, self._id)
@@ -341,6 +375,9 @@ class _HeldRestorer(Restorer):
         service: Service | None = self._store.get(Service, self._plan.service_id)
         again = service and service.restore and service.restore.again
         return again if again and self._has_files else super()._finish_advice()
+
+    def _other_backup(self, series: SeriesEntry) -> str:
+        return f"name another copy with --from (`covey backup ls {series.name}` lists the backups)"
 
     def _announce(self, volume: RestoredVolume) -> pb.BackupProgress:
         return self._hooks.announce(volume.name) if self._has_files else super()._announce(volume)

@@ -19,6 +19,7 @@ from covey.model.services.slot_key import is_global_place
 from covey.model.states import VolumeFault, VolumeState
 from covey.model.stored_objects import StoredObjects
 from covey.model.updates.stable_revision import stable_revision
+from covey.model.volume_history import VolumeHistory
 from covey.model.volumes import is_folder
 from covey.wording.known_copies import copy_notes, moment_text
 from manager.backups.known_series import without_earlier_series
@@ -159,7 +160,8 @@ def entry_of(view: StoredObjects, copy: KnownCopy) -> SpareCopy | None:
     return view.get(SpareCopy, copy.id) if copy.kind == CopyKind.TRASH else None
 
 
-def _name_of(known: KnownCopies, copy: KnownCopy) -> str:
+def name_of(known: KnownCopies, copy: KnownCopy) -> str:
+    """Return what `--from` takes for a copy on a node."""
     if (entry := entry_of(known.view, copy)) is not None:
         return entry.entry_id
     return STANDBY if copy.kind == CopyKind.STANDBY else known.node_names.typed(copy.node_id)
@@ -177,7 +179,7 @@ def copies_named(view: View, known: KnownCopies, slot: SlotData, text: str) -> l
         there = [e for e in copies if text in (e.node_id, known.node_names.typed(e.node_id))]
         directories = (each for each in there if each.kind in (CopyKind.OLD, CopyKind.CURRENT))
         entries = (each for each in there if each.kind == CopyKind.TRASH and not each.is_removed)
-        named = (each for each in copies if _name_of(known, each) == text)
+        named = (each for each in copies if name_of(known, each) == text)
         found += [*named, *directories, *sorted(entries, key=lambda each: not each.has_own_writes)][:1]
     return found
 
@@ -257,7 +259,7 @@ def _row(known: KnownCopies, copy: KnownCopy, now_ns: int) -> ListedCopy:
     what = copy.kind if is_backup else f"{words.get(CopyKind(copy.kind), copy.kind)} on {copy.place}"
     copy = copy if copy.kind == CopyKind.TRASH else replace(copy, also_takes=())  # those are in its row
     notes = (*copy_notes(copy, None), *filter(None, [copy.obstacle]))
-    name = copy.id if is_backup else _name_of(known, copy)
+    name = copy.id if is_backup else name_of(known, copy)
     return ListedCopy(name, what, (copy.volume,), moment_text(copy, now_ns), notes)
 
 
@@ -277,7 +279,8 @@ def _rounds(
         seen.update((each.series.name, each.backup.id) for each in chosen)
         (first, last), copy = chosen[0], KnownCopy(at_ns=chosen[0].backup.at_ns, is_removed=is_removed)
         saved = {each.series.source.volume for each in chosen} - {""}
-        dumped = {e.name for e in slot.bound if e.id in first.source.lineages and not first.source.volume}
+        ids = () if first.source.volume else first.source.lineages
+        dumped = {each.name for each in slot.bound if not VolumeHistory(each).ids.isdisjoint(ids)}
         what, notes = BACKUP if first.source.volume else CopyKind.DUMP, tuple(copy_notes(copy, None))
         row = ListedCopy(last.id, what, tuple(sorted(saved | dumped)), moment_text(copy, now_ns), notes)
         rows.append((is_removed, row))

@@ -126,7 +126,7 @@ def create_saved(dev: DevCluster, *options: str, program: tuple[str, ...] = ()) 
 
 def test_a_restore_is_undone_after_ctrl_c_and_can_be_taken_back(dev: DevCluster, root: Path) -> None:
     create_saved(dev, ON_W1)
-    listed = restore(dev, "app", code=1)
+    listed = restore(dev, "app")
     assert "app.1 has its data; to replace that, name a copy" in listed
     backup = re.search(r"^(\w+) +backup +notes, photos", listed, re.MULTILINE)[1]
 
@@ -244,7 +244,7 @@ def test_a_dump_of_postgresql(dev: DevCluster, root: Path) -> None:
     count = POSTGRES.asking("SELECT count(*) FROM sales")
     restore(dev, "db", "--from", "backup", "--into", "staging")
     assert [shell(dev, count, each) for each in ("db", "staging")] == ["0", "433"]
-    restore(dev, "db", code=1)
+    restore(dev, "db", "--yes", code=1)
     restore(dev, "db", "--from", "backup")
     assert shell(dev, count, "db") == "433"
 
@@ -286,12 +286,12 @@ def test_the_copies_on_other_nodes(tmp_path: Path) -> None:
 
         write(dev, "later")
         dev.power_on()
-        restore(dev, "app", code=1)
+        restore(dev, "app", "--yes", code=1)
         restore(dev, "app", "--from", "w2")
         until_it_has(dev, "sent", "w2")
 
         dev.covey("service", "update", "--constraint-add", "node.hostname==w2", "app")
-        listed = restore(dev, "app", code=1)
+        listed = restore(dev, "app")
         entries = {
             m[2]: m[1] for m in list(re.finditer(r"^(\w+) +trash on w1 +(\w+)", listed, re.MULTILINE))[::-1]
         }
@@ -325,6 +325,6 @@ def test_an_old_copy_and_a_lost_node(dev: DevCluster, root: Path) -> None:
         dev.covey("volume", "restore", "--node", "w2", volume, str(archive))
         archive.unlink()
     write(dev, "last")
-    assert "old copy on w2" in restore(dev, "app", code=1)
+    assert "old copy on w2" in restore(dev, "app")
     restore(dev, "app", "--from", "w2")
     until_it_has(dev, "copied", "w2")

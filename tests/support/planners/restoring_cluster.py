@@ -14,7 +14,16 @@ from covey.backups.destination import Repository
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.model.assignments import ReportedTrash, ReportedVolume, TrashReport
 from covey.model.backups import Backup, SeriesEntry
-from covey.model.objects import Binding, Node, Retirement, ServiceRestore, Volume, VolumeMark, VolumeStandby
+from covey.model.objects import (
+    Binding,
+    Node,
+    Retirement,
+    Service,
+    ServiceRestore,
+    Volume,
+    VolumeMark,
+    VolumeStandby,
+)
 from covey.model.service_restores import ServiceRestorePlan
 from covey.model.states import NodeState
 from covey.model.volume_marks import mark_above, mark_of
@@ -33,6 +42,7 @@ from manager.backups.runner.service_restore_server import ServiceRestoreServer
 from manager.control.volumes.moves import target_marks
 from manager.store.draft import Draft
 from manager.store.lookup import find_service
+from manager.store.view import BY_NAME
 from manager.volumes import records
 from manager.volumes.mounts import mounted_volumes
 from manager.volumes.spares import record_trash
@@ -48,6 +58,7 @@ class Entry(NamedTuple):
     cause: str
     retirement: Retirement | None = None
     files_ns: int = 0
+    removed_ns: int = 0
 
 
 class Leader:
@@ -170,6 +181,12 @@ class RestoringCluster(LosingCluster):
         self.set_node(node_id, NodeState.DOWN)
         self.settle()
 
+    def trash_volume(self, node_id: str, name: str) -> None:
+        """Do as `covey volume rm` does."""
+        self._set_aside(node_id, self.disks[node_id][name], "remove")
+        self.remove_volume(node_id, name)
+        self.settle()
+
     def bring_back(self, node_id: str) -> None:
         self.set_node(node_id, NodeState.READY)
         self.settle()
@@ -216,7 +233,7 @@ class RestoringCluster(LosingCluster):
             self.write(
                 lambda d, n=node_id, e=entries: list(record_trash(d, n, TrashReport(e), self.now_ns()))
             )
-        if serving := self.serving():
+        if self.tables.find(Service, BY_NAME, "db") and (serving := self.serving()):
             self.served.add(serving)
 
     # --- the command ---
@@ -333,8 +350,10 @@ class RestoringCluster(LosingCluster):
         files_ns: int = 0,
     ) -> None:
         if files := self.files.pop((node_id, directory.name), ""):
-            self._numbers["trash"] += 1
-            self.trash[node_id].append(Entry(self._numbers["trash"], directory, files, cause, how, files_ns))
+            self._numbers["trash"] = number = self._numbers["trash"] + 1
+            self.trash[node_id].append(
+                Entry(number, directory, files, cause, how, files_ns, self.now_ns() + number)
+            )
 
 
 def _reported(entry: Entry) -> ReportedTrash:
@@ -342,7 +361,7 @@ def _reported(entry: Entry) -> ReportedTrash:
     return ReportedTrash(
         entry_id(entry.number),
         name=directory.name,
-        removed_ns=entry.number,
+        removed_ns=entry.removed_ns,
         files_ns=entry.files_ns,
         is_permanent=entry.retirement is not None and entry.retirement.is_permanent,
         volume_id=directory.stack or directory.mark.id,

@@ -1,0 +1,153 @@
+"""Each plan of `covey restore` names better copies, what stops, what is given up, and the way back."""
+
+import pytest
+from click.testing import CliRunner
+
+from cli.commands import restore as command
+from covey.derived.known_copies import KnownCopies
+from covey.errors import Corrupt, FailedPrecondition
+from covey.model.service_restores import ServiceRestorePlan
+from covey.wording.giving_up import cut_off_text, down_text
+from manager.volumes.restores import check_not_restoring
+from tests.support.planners.restore_scenes import (
+    BOTH,
+    NEW,
+    MakeScene,
+    failing,
+    from_a_standby,
+    from_another_trash,
+    from_backups,
+    half_restored,
+    lost_with_a_dump,
+    lost_with_backups,
+    lost_with_one_standby,
+    saved,
+)
+from tests.support.planners.restoring_cluster import RestoringCluster
+
+pytestmark = pytest.mark.anyio
+
+
+def copies_in(text: str) -> list[str]:
+    """Return what the first command of a text gives to --from."""
+    return text.partition("covey restore ")[2].splitlines()[0].split()[2::2]
+
+
+def after_a_removal() -> RestoringCluster:
+    """The service and its volumes were removed, and it was created again."""
+    cluster = saved()
+    cluster.remove("svc-db")
+    cluster.settle()
+    cluster.saved()
+    for name in ("data", "more"):
+        cluster.trash_volume("c", name)
+    cluster.writes = lambda task, each: False
+    cluster.deploy("db", "", *BOTH, id="svc-again")
+    cluster.settle()
+    return cluster
+
+
+async def test_the_last_files_of_a_removed_volume_are_not_passed_over() -> None:
+    cluster = after_a_removal()
+    with pytest.raises(
+        FailedPrecondition, match=r"(?s)data, more was removed.*all the same: .* --from backup$"
+    ) as raised:
+        await cluster.command()
+    await cluster.command("db", "backup", only_plan=True)
+    assert [copies_in(e) for e in cluster.shown.warnings if "was removed" in e] == [
+        copies_in(str(raised.value))
+    ]
+    await cluster.command("db", *copies_in(str(raised.value)))
+    assert cluster.serving()[1:] == NEW[1:]
+
+
+async def test_a_named_backup_is_compared_with_the_standby() -> None:
+    cluster = saved()
+    cluster.keep_standby("b", "data", "more")
+    cluster.lose("c")
+    await cluster.command("db", "backup", only_plan=True)
+    (better,) = (each for each in cluster.shown.warnings if "better copy" in each)
+    assert "volume data, more" in better
+    assert "the standby on b" in better
+    await cluster.command("db", *copies_in(better))
+    assert cluster.serving() == ("b", "standby of data", "standby of more")
+    assert not any("better copy" in each for each in cluster.shown.warnings)
+
+
+async def test_a_named_backup_is_compared_with_later_ones() -> None:
+    cluster = saved()
+    cluster.save()
+    cluster.lose("c")
+    await cluster.command("db", "00000001", only_plan=True)
+    (better,) = (each for each in cluster.shown.warnings if "better copy" in each)
+    await cluster.command("db", *copies_in(better))
+    assert cluster.serving()[1:] == ("backup 3", "backup 4")
+
+
+async def test_the_advice_for_a_passed_over_standby_takes_its_volumes_together() -> None:
+    cluster = saved()
+    cluster.keep_standby("a", "data", "more")
+    cluster.lose("c")
+    await cluster.command("db", "backup", node="a")
+    known = KnownCopies(cluster.tables)
+    advice = [e.advice for name in ("data", "more") for e in known.of_volume(name) if e.kind == "trash"]
+    assert [len(each.source.split()) for each in advice] == [2, 2]
+
+
+@pytest.mark.parametrize("make", [from_backups, from_a_standby, from_another_trash])
+async def test_a_running_service_is_said_to_stop_and_gets_the_way_back(make: MakeScene) -> None:
+    cluster, copies, restored = await make()
+    before = cluster.serving()
+    await cluster.command("db", *copies)
+    steps = cluster.shown.steps
+    assert (cluster.serving(), steps[0], steps[-1]) == (restored, "stop db", "start db")
+    assert steps[-3].startswith("give up ")
+    assert steps[-2].startswith("keep the present files of volume data, more")
+    assert not any("better copy" in each for each in cluster.shown.warnings)
+    await cluster.command("db", *copies_in(cluster.said[-1].partition("to get them back: ")[2]))
+    assert cluster.serving() == before
+
+
+@pytest.mark.parametrize("make", [lost_with_backups, lost_with_a_dump, lost_with_one_standby])
+async def test_leaving_a_node_that_is_down_has_the_words_of_a_recovery(make: MakeScene) -> None:
+    cluster, _, _ = await make()
+    await cluster.command(only_plan=True)
+    assert cluster.shown.warnings[-2:] == (down_text("c"), cut_off_text("c"))
+    assert not any("better copy" in each for each in cluster.shown.warnings)
+    assert any(each.startswith("give up what was written after") for each in cluster.shown.steps)
+
+
+async def test_a_service_without_copies_is_not_told_to_name_one() -> None:
+    cluster = RestoringCluster()
+    cluster.add("db", *BOTH, saved=False)
+    with pytest.raises(FailedPrecondition, match="no other copy of that is known"):
+        await cluster.command()
+    assert cluster.shown.is_list
+
+
+@pytest.mark.parametrize(("is_list", "options", "code"), [(True, [], 0), (True, ["-y"], 1), (False, [], 1)])
+def test_a_mere_list_is_no_error(
+    is_list: bool, options: list[str], code: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def follow(self: command._Restore) -> None:
+        await self._show(ServiceRestorePlan(refusal="db.1 has its data", is_list=is_list))
+
+    monkeypatch.setattr(command._Restore, "follow", follow)
+    monkeypatch.setattr(command.DependentRestarts, "begin_now", lambda *_: None)
+    result = CliRunner().invoke(command.restore, ["db", *options])
+    assert result.exit_code == code
+    assert "db.1 has its data" in (str(result.exception) if code else result.output)
+
+
+async def test_a_start_during_a_restore_is_told_to_wait() -> None:
+    cluster = await half_restored()
+    with pytest.raises(FailedPrecondition, match="wait for its end") as raised:
+        check_not_restoring(cluster.tables, cluster.service("svc-db"))
+    assert "--empty" not in str(raised.value)
+
+
+async def test_a_damaged_backup_names_the_option_of_this_command() -> None:
+    cluster = saved()
+    cluster.refuses = failing("load_backup", 1, Corrupt("it is damaged"))
+    with pytest.raises(FailedPrecondition, match="it is damaged; name another copy with --from"):
+        await cluster.command("db", "backup")
