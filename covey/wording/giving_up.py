@@ -3,10 +3,12 @@
 from covey.model.backups import moment_text
 from covey.model.quantity import elapsed_text
 
+START_AGAIN = "If you can start it again, do that instead: it loses nothing"
+
 
 def down_text(node: str) -> str:
-    """Name the way that loses nothing. It is a sentence without its period, and begins in lower case."""
-    return f"node {node} is down. If you can start it again, do that instead: it loses nothing"
+    """Name the way that loses nothing."""
+    return f"node {node} is down. {START_AGAIN}"
 
 
 def cut_off_text(node: str) -> str:

@@ -3,11 +3,11 @@
 from collections.abc import Collection
 
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch
-from covey.model.backups import moment_text
 from covey.model.names import listed
 from covey.model.objects import SwitchRecord
 from covey.model.quantity import elapsed_text
 
+from .giving_up import START_AGAIN, cut_off_text, writes_after
 from .text import ago, table
 
 
@@ -17,7 +17,7 @@ def plan_text(plan: RecoveryPlan, now_ns: int, *, with_to_do: bool = True) -> st
     Without `with_to_do`, the reasons that `to_do_text` has are left to that.
     """
     if plan.down_at_ns:
-        lines = [f"Node {plan.node} is down. If you can start it again, do that instead: it loses nothing."]
+        lines = [f"Node {plan.node} is down. {START_AGAIN}."]
     elif plan.is_removed:
         lines = [f"Node {plan.node} was removed."]
     else:
@@ -64,14 +64,7 @@ def _late_text(switch: RecoverySwitch) -> str:
 
 
 def _gives_up(plan: RecoveryPlan, switch: RecoverySwitch) -> str:
-    return f"gives up {_writes_after(switch.move.equal_at_ns, plan.node, plan.down_at_ns)}"
-
-
-def _writes_after(at_ns: int, node: str, down_at_ns: int) -> str:
-    text = f"what was written after {moment_text(at_ns)}"
-    if down_at_ns <= at_ns:
-        return text
-    return f"{text}, {elapsed_text((down_at_ns - at_ns) // 10**6)} before {node} was marked as down"
+    return f"gives up {writes_after(switch.move.equal_at_ns, plan.node, plan.down_at_ns)}"
 
 
 def question_text(plan: RecoveryPlan) -> str:
@@ -86,16 +79,12 @@ def switch_warnings(plan: RecoveryPlan) -> list[str]:
     switches = [each for each in plan.switches if not each.skipped]
     if not switches:
         return []
-    cut_off = (
-        f"if {plan.node} is only cut off, its tasks may still serve, and what they write is given up too; power it off "
-        "if you can"
-    )
     moments = "the standbys of one task are from one moment, but those of separate services may be from different ones"
     services = {slot.rpartition(".")[0] for each in switches for slot in each.slots}
     volumes = {name for each in switches for name in each.move.volumes}
     return [
         *(text for each in switches for text in each.warnings),
-        *([cut_off] if plan.down_at_ns else []),
+        *([cut_off_text(plan.node)] if plan.down_at_ns else []),
         *([moments] if len(volumes) > 1 and (len(services) > 1 or len(switches) > 1) else []),
     ]
 
@@ -106,7 +95,7 @@ def switched_text(switch: SwitchRecord) -> str:
     once = f"If {node} returns, its tasks stop, and its" if switch.down_at_ns else "Any old"
     return (
         f"Switched volume {listed(switch.volumes)} to node {switch.to_node_name}, and gave up "
-        f"{_writes_after(switch.equal_at_ns, node, switch.down_at_ns)}. {once} files go to `covey trash ls`, "
+        f"{writes_after(switch.equal_at_ns, node, switch.down_at_ns)}. {once} files go to `covey trash ls`, "
         "where they stay until you delete them."
     )
 
