@@ -37,13 +37,13 @@ def test_compose_runs_the_stack_with_its_data(dev: DevCluster, tmp_path: Path) -
             "DOCKER_HOST": f"unix://{host.socket_of('m1')}",
         }
         done = subprocess.run(
-            ["sh", "-ec", steps.replace("alpine:3", IMAGE) + CHECK],
+            ["sh", "-ec", steps.replace("alpine:3", f"--entrypoint= {IMAGE}") + CHECK],
             cwd=file.parent,
             env=variables,
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
-            timeout=300,
+            timeout=120,
             check=False,
         )
     print(done.stderr)
