@@ -23,9 +23,25 @@ T = TypeVar("T")
 
 OK, REFUSED, USAGE, UNREACHABLE, INTERRUPTED = 0, 1, 2, 3, 130
 
+_DAILY = {
+    "stack deploy": "Create or update an app from its Compose file.",
+    "stack rollback": "Return an app to an earlier release.",
+    "service ls": "List the services, and how many of their tasks run.",
+    "service ps": "List the tasks of a service, with their errors.",
+    "service logs": "Show the logs of a service.",
+    "service why": "Explain why a service waits or fails.",
+    "service restart": "Replace the tasks of a service.",
+    "exec": "Run a command or a shell in a task.",
+    "stats": "Show the CPU and memory use of tasks.",
+    "backup ls": "List the backups.",
+    "node ls": "List the hosts of the cluster.",
+    "cluster status": "Show the problems of the cluster.",
+}
+"""What the help begins with, as it is typed. The full list of commands follows it."""
+
 _MORE = "More commands"  # the last heading, which also has the plugins
 _SECTIONS = {
-    "Common commands": {
+    "Apps and the cluster": {
         "stack": LazyCommand("stack.group", "Deploy and manage stacks: apps described by Compose files."),
         "service": LazyCommand("service.group", "Create, update, scale and inspect services."),
         "logs": LazyCommand(
@@ -123,7 +139,9 @@ class RootGroup(LazyGroup):
         return next((heading for heading, section in _SECTIONS.items() if name in section), _MORE)
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write the commands before the options, so that the common ones are on the first screen."""
+        """Write the commands before the options, and those of daily work on the first screen."""
+        with formatter.section("Daily work"):
+            formatter.write_dl(list(_DAILY.items()))
         self.format_commands(ctx, formatter)
         click.Command.format_options(self, ctx, formatter)
 

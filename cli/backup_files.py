@@ -89,4 +89,4 @@ def copy_files(host: Host, name: str, path: str, target: str, force: bool) -> No
 
     size, made = run(work)
     if not made.is_stream:
-        click.echo(f"Copied {data_size(size)} to {made}.", err=True)
+        click.echo(f"Copied {data_size(size)} to {made}", err=True)

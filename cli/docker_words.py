@@ -66,6 +66,11 @@ INSTEAD = {
     "status": "use covey cluster status for the cluster's problems, or covey service ls for its services",
     "deploy": "use covey stack deploy -c FILE STACK",
     "why": "use covey service why SERVICE",
+    "rollback": "use covey stack rollback STACK, or covey service rollback SERVICE",
+    "scale": "use covey service scale SERVICE=REPLICAS",
+    "stack status": "use covey stack services STACK for its services, or covey stack ps STACK for their tasks",
+    "stack stop": "use covey service stop SERVICE with the services that covey stack services STACK lists",
+    "secret rotate": "use covey secret update SECRET FILE",
     "node drain": "use covey node update --availability drain NODE",
 }
 """Commands without a counterpart of the same meaning, and those that people guess."""

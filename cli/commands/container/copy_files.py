@@ -51,4 +51,4 @@ def cp(host: Host, source: str, target: str, archive: bool, follow_link: bool, q
 
     size = run(work)
     if not quiet:
-        click.echo(f"Copied {data_size(size)} to {places[1]}.", err=True)
+        click.echo(f"Copied {data_size(size)} to {places[1]}", err=True)

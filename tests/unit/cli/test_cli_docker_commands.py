@@ -33,6 +33,11 @@ def test_hints_name_commands_and_flags_that_exist(name: str) -> None:
         ("status", "cluster status"),
         ("deploy -c compose.yaml shop", "stack deploy"),
         ("why web", "service why"),
+        ("rollback shop", "stack rollback"),
+        ("scale web=3", "service scale"),
+        ("stack status shop", "stack services"),
+        ("stack stop shop", "service stop"),
+        ("secret rotate db-password", "secret update"),
         ("node drain w1", "node update --availability drain"),
     ],
 )

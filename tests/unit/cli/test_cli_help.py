@@ -38,16 +38,17 @@ def test_each_command_is_listed_with_a_whole_sentence_on_one_line() -> None:
     assert not wrong, "shorten the summary in its LazyCommand, or give the command a short_help"
 
 
-def test_the_first_screen_has_the_common_commands() -> None:
+def test_the_first_screen_has_the_commands_of_daily_work_as_they_are_typed() -> None:
     lines = help_of(covey).splitlines()
-    assert next(line for line in lines if line.endswith(":")) == "Common commands:"
-    start = lines.index("Common commands:") + 1
+    assert next(line for line in lines if line.endswith(":")) == "Daily work:"
+    start = lines.index("Daily work:") + 1
     end = lines.index("", start)
-    names = [line.split()[0] for line in lines[start:end]]
+    names = [line.strip().partition("  ")[0] for line in lines[start:end]]
     assert len(names) == 12
     assert end < 24
-    assert names[0] == "stack"
-    assert {"service", "logs", "node", "cluster", "backup"} <= set(names)
+    assert names[0] == "stack deploy"
+    assert {"stack rollback", "service logs", "service why", "cluster status"} <= set(names)
+    assert not [name for name in names if isinstance(COMMANDS[f"covey {name}"], click.Group)]
     assert max(map(len, lines)) <= 80
 
 
