@@ -343,6 +343,7 @@ class _Manager:
         try:
             async with asyncio.TaskGroup() as parts:
                 parts.create_task(dispatcher.run(), name="dispatcher")
+                parts.create_task(dispatcher.look_for(self._backend.find_lost_leader), name="lost leader")
                 planning = lead(
                     self._store,
                     self._rng,

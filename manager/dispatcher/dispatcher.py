@@ -10,11 +10,12 @@ import asyncio
 import dataclasses
 import logging
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import TypeVar
 
+from covey import limits
 from covey.errors import Conflict, ResourceExhausted
 from covey.feature_level import FEATURE_LEVEL
 from covey.io.clock import now_ms
@@ -47,6 +48,7 @@ from manager.dispatcher.events import (
     Effect,
     EndSession,
     Event,
+    LeaderLost,
     LoopLagged,
     ManagersChanged,
     RefuseClone,
@@ -242,6 +244,17 @@ class Dispatcher:
                 group.create_task(self._drive())
         finally:
             self._watch.close()
+
+    async def look_for(self, lost_leader: Callable[[float], Awaitable[str]]) -> None:
+        """Give the former leader's node only the time that any node has, if `lost_leader` names it after so long.
+
+        The election has taken about as long as `heartbeat_margin_ms`, so the periods are left.
+        """
+        core = self.core
+        wait_s = core.liveness.period_ms * limits.heartbeat_grace_periods / 1000
+        if (node_id := await lost_leader(wait_s)) and core is self.core:  # a new one has forgotten check-ins
+            log.warning("the host of the former leader, node %s, has not answered for %g s", node_id, wait_s)
+            self.post(LeaderLost(node_id))
 
     def redirect_agents(self, redirect: Redirect) -> None:
         """End every session, as this manager no longer leads. Agents keep what was not acknowledged."""

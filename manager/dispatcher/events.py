@@ -63,6 +63,13 @@ class CheckedIn:
 
 
 @dataclass(frozen=True, slots=True)
+class LeaderLost:
+    """The host of the leader before this one has given no sign of life since the election."""
+
+    node_id: str
+
+
+@dataclass(frozen=True, slots=True)
 class BacklogChanged:
     """A session's stream has much left to send, or has caught up."""
 
@@ -144,6 +151,7 @@ Event = (
     | SessionClosed
     | HeartbeatReceived
     | CheckedIn
+    | LeaderLost
     | BacklogChanged
     | LoopLagged
     | StatusesReported

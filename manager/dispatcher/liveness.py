@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from covey import limits
 from covey.statemachine import StateMachine, Tick
-from manager.dispatcher.events import LoopLagged
+from manager.dispatcher.events import LeaderLost, LoopLagged
 
 # Agents that lost their manager may first try one that is down, and come back with backoff.
 _ATTEMPT_MS = limits.manager_answer_ms + limits.search_pause_ms_max
@@ -60,7 +60,14 @@ class NodeForgotten:
 
 
 LivenessEvent = (
-    NodeHeard | NodeRegistered | NodeExpected | ConnectionClosed | NodeSearching | NodeForgotten | LoopLagged
+    NodeHeard
+    | NodeRegistered
+    | NodeExpected
+    | ConnectionClosed
+    | NodeSearching
+    | NodeForgotten
+    | LeaderLost
+    | LoopLagged
 )
 
 
@@ -87,6 +94,7 @@ class Liveness:
     expected: set[str] = field(default_factory=set[str])
     expected_until_ms: int = 0
     _extended: set[str] = field(default_factory=set[str])  # by `NodeSearching`, since they were last heard
+    _searched: set[str] = field(default_factory=set[str])  # have checked in without a session, at any time
     _lag_ms: int = 0  # since the last tick
     _earliest_ms: int = 0  # no deadline is earlier, so most ticks look at none
 
@@ -126,13 +134,12 @@ class Liveness:
                     node_id, max(self.grace_ms, limits.agent_restart_grace_ms, self._search_ms)
                 )
             case NodeSearching(node_id):
-                # Only once: a node that can call, but never gets a session, is of no use.
-                left_ms = self.deadline_ms.get(node_id, 0) - self.now_ms
-                if 0 < left_ms < self.grace_ms and node_id not in self._extended:
-                    self._extended.add(node_id)
-                    self._set_deadline(node_id, left_ms + self.grace_ms)
+                self._wait_for_search(node_id)
+            case LeaderLost(node_id):
+                self._stop_expecting(node_id)
             case NodeForgotten(node_id):
                 self._extended.discard(node_id)
+                self._searched.discard(node_id)
                 self.deadline_ms.pop(node_id, None)
                 self.heard_ms.pop(node_id, None)
                 self.was_late_ms.pop(node_id, None)
@@ -142,6 +149,23 @@ class Liveness:
             case Tick(now_ms):
                 return self._expire(now_ms)
         return ()
+
+    def _wait_for_search(self, node_id: str) -> None:
+        """Extend a deadline that is near. Only once: a node that can call, but never gets a session, is of no use."""
+        self._searched.add(node_id)
+        left_ms = self.deadline_ms.get(node_id, 0) - self.now_ms
+        if 0 < left_ms < self.grace_ms and node_id not in self._extended:
+            self._extended.add(node_id)
+            self._set_deadline(node_id, left_ms + self.grace_ms)
+
+    def _stop_expecting(self, node_id: str) -> None:
+        """Let a node be down at the next tick, unless its agent has reached this leader in any way.
+
+        A new leader waits long because agents need time to find it. A host that is gone has no agent that searches.
+        """
+        if node_id in self.expected and node_id not in self.heard_ms and node_id not in self._searched:
+            self.expected.remove(node_id)
+            self._set_deadline(node_id, 1)
 
     def _hear(self, node_id: str, grace_ms: int) -> None:
         if node_id in self.deadline_ms and self._is_late(node_id):

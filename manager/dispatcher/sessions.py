@@ -43,6 +43,7 @@ from manager.dispatcher.events import (
     EndSession,
     Event,
     HeartbeatReceived,
+    LeaderLost,
     LoopLagged,
     ManagersChanged,
     NodeDescribed,
@@ -210,6 +211,9 @@ class Sessions:
                     self.liveness.step(NodeHeard(node_id))
                 elif node_id not in self.by_node:
                     self.liveness.step(NodeSearching(node_id))
+                return ()
+            case LeaderLost():
+                self.liveness.step(event)
                 return ()
             case ManagersChanged(managers):
                 self.managers = managers

@@ -101,6 +101,11 @@ class Replica:
         return self._loop.soft_state
 
     @property
+    def former_leader(self) -> Member | None:
+        """The last leader whose lead this member has seen end, if that is still a member. It may be this one."""
+        return self.membership.get(self._loop.former_leader)
+
+    @property
     def applied(self) -> int:
         """Everything up to this index is committed and can be read."""
         return self._loop.applied

@@ -5,7 +5,7 @@ answers to what depends on where the log is kept: who the managers are, how this
 state is.
 
 * `raft_backend`: managers replicate the log with Raft. A new one asks to join; the members' addresses are the
-  managers'.
+  managers'. `lost_leader` finds out whether the host of the leader before is gone.
 * `etcd_backend`: etcd replicates the log. There is nothing to join: managers are the nodes with that role.
   `access_follower` applies other endpoints; `refusing_socket` says why etcd cannot be opened.
 

@@ -81,6 +81,10 @@ class LogBackend(Protocol):
         """Let another manager lead, if this one does and another can."""
         ...
 
+    async def find_lost_leader(self, wait_s: float) -> str:
+        """For a new leader: the node of the one before, if its host gives no sign of life for `wait_s`; else ""."""
+        ...
+
     def manager_addresses(self) -> tuple[str, ...]:
         """The control addresses of all managers, the leader's first."""
         ...

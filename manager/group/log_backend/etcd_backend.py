@@ -91,6 +91,10 @@ class EtcdBackend:
         """Stop leading, and do not stand for election any more."""
         self._elector.set_eligible(False)
 
+    async def find_lost_leader(self, wait_s: float) -> str:
+        """None: managers do not hear each other, and a lease that ends says nothing about a host."""
+        return ""
+
     def manager_addresses(self) -> tuple[str, ...]:
         """The control addresses of all managers, the leader's first.
 

@@ -33,6 +33,8 @@ from manager.store.log.log import Log
 from manager.store.log.replicated_log import ReplicatedLog, open_replicated
 from manager.store.store import Store
 
+from .lost_leader import is_gone
+
 LEADER_CHECK_MS = 500  # how often a manager records when it last heard from the leader
 MOVED_MEMBERS_CHECK_S = 1.0
 
@@ -174,6 +176,13 @@ class RaftBackend:
             await asyncio.sleep(aligned_s(LEADER_CHECK_MS / 1000))
 
     # --- the other managers ---
+
+    async def find_lost_leader(self, wait_s: float) -> str:
+        """The node of the leader before this one, if its host gives no sign of life for `wait_s`; else ""."""
+        if (former := self.group.former_leader) is None:
+            return ""
+        silent_s = partial(self._transport.silent_s, former.id)
+        return former.node_id if await is_gone(former.address, silent_s, wait_s) else ""
 
     def manager_addresses(self) -> tuple[str, ...]:
         """The control addresses of all managers, the leader's first. The log may still have an old one of this."""

@@ -40,6 +40,7 @@ class RaftLoop:
     def __init__(self, disk: RaftDisk, transport: Transport, raft: Raft, own: Member) -> None:
         self.own, self.raft = own, raft
         self.soft_state = SoftState()
+        self.former_leader = NOBODY  # the last one whose lead this member has seen end
         self.applied = self.last_data = raft.log.applying
         self.installed = 0  # the index of the last snapshot that came from a leader
         self.disk_full: errors.ResourceExhausted | None = None  # why nothing can be written at the moment
@@ -349,6 +350,8 @@ class RaftLoop:
             return
         led, leads = self.soft_state.role is RaftRole.LEADER, soft_state.role is RaftRole.LEADER
         leader_before, self.soft_state = self.soft_state.leader, soft_state
+        if leader_before not in (NOBODY, soft_state.leader):
+            self.former_leader = leader_before
         if led and not leads:
             wait_s = RAFT_PROPOSAL_OUTCOME_MS / 1000 + self.extra_wait_s()
             self._proposals.set_deadline(self._now_ms() + round(wait_s * 1000))
