@@ -1,4 +1,7 @@
-"""Which files of a service's volumes its dump covers. Those are left out when the volumes are saved as files. Pure."""
+"""Which files of a service's volumes its dump covers. Those are left out when the volumes are saved as files. Pure.
+
+With a database that Covey knows, `dump-covers` adds to its paths; with `--backup-command`, it replaces them.
+"""
 
 import posixpath
 import re

@@ -1,4 +1,9 @@
-"""Keeps the passwords of a service that gets the backup of another one's database, or says that it cannot. Pure."""
+"""Keeps the passwords of a service that gets the backup of another one's database, or says that it cannot. Pure.
+
+The accounts that the target makes at its first start keep their passwords only with a dump. So an incomplete dump is
+taken rather than the files that were saved right after it; to get those, people name their series. The target begins a
+new series, and the original's do not change.
+"""
 
 from collections.abc import Sequence
 
