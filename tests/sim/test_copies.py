@@ -97,8 +97,7 @@ def keep_the_stamp_of_a_restored_volume_low(patch: pytest.MonkeyPatch) -> None:
 
 
 def pin_for_ever(patch: pytest.MonkeyPatch) -> None:
-    pin_of = KnownCopies.pin_of
-    patch.setattr(KnownCopies, "pin_of", lambda known, copy, present: present or pin_of(known, copy, present))
+    patch.setattr(KnownCopies, "pin_of", lambda _known, copy, present: present or copy.history_id)
 
 
 def order_by_clocks(patch: pytest.MonkeyPatch) -> None:

@@ -42,7 +42,9 @@ def test_each_kind_of_event_happens_in_some_run() -> None:
 def understate_the_lag(patch: pytest.MonkeyPatch) -> None:
     note_held = StandbyProgress.note_held
     patch.setattr(
-        StandbyProgress, "note_held", lambda self, id, at_ns: note_held(self, id, at_ns and at_ns + 10**9)
+        StandbyProgress,
+        "note_held",
+        lambda self, id, at_ns, mark: note_held(self, id, at_ns and at_ns + 10**9, mark),
     )
 
 

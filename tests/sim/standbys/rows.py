@@ -47,6 +47,9 @@ class RowChecker:
         self._current: dict[str, Volume] = {}  # by name
         self._restarts = Counter[str]()
         self._chosen = set[tuple[str, str]]()  # the volumes and nodes that `volume use` has named
+        self._discarded = set[
+            str
+        ]()  # the volumes that it has replaced: the manual lets them expire in the trash
 
     def on_write(self, node_id: str, row: Row, volume_ids: Collection[str]) -> None:
         if self.partial_ns and len({self._current[name].home for name in row.volumes}) > 1:
@@ -106,6 +109,7 @@ class RowChecker:
                 self._torn |= self._written[name] - has if at_ns in self.partial_ns else set()
         elif (after.id, after.home) in self._chosen:
             self._committed[name] = set(has)
+            self._discarded.add(before.id)
         elif is_complete(before):
             raise InvariantViolation(f"the slots of volume {name} start empty, although it has a standby")
         elif self._committed[name] and (name != "notes" or binding.replaced_id != before.id):
@@ -146,6 +150,7 @@ class RowChecker:
         for name, rows in self._written.items():
             for node in self.world.nodes.values():
                 rows = rows - (node.volumes[name].rows if name in node.volumes else set())
-                rows = rows.difference(*(e.rows for e in node.trash if e.name == name and e.is_permanent))
+                kept = (e for e in node.trash if e.is_permanent or e.volume_id in self._discarded)
+                rows = rows.difference(*(each.rows for each in kept if each.name == name))
             if rows:
                 raise InvariantViolation(f"{len(rows)} rows of volume {name} have vanished")
