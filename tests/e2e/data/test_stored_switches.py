@@ -100,17 +100,22 @@ def recovery(dev: DevCluster) -> Iterator[Recovery]:
 
 @contextmanager
 def held_switch(dev: DevCluster) -> Iterator[SwitchRecord]:
-    """Confirm a recovery once the target's agent is frozen, and kill the command in mid-switch."""
+    """Confirm a recovery while the target's disk takes no writes, and kill the command in mid-switch.
+
+    Its agent must still answer, because the command plans again after the confirmation.
+    """
+    disk = dev.paths.volumes("w2")
+    assert disk.is_mount(), "this would freeze the machine's own disk"
+    subprocess.run(["fsfreeze", "--freeze", disk], check=True)
     try:
         with recovery(dev) as command:
             command.read_until("[y/N]")
-            nodes.pause(dev.paths, "w2", "agent")
             os.write(command.terminal, b"y\n")
             command.read_until("covey node recover --cancel w1")
             (record,) = dev.until("the switch to begin", lambda: [e for e in switches(dev) if e.is_begun])
         yield record
     finally:
-        nodes.resume(dev.paths, "w2")
+        subprocess.run(["fsfreeze", "--unfreeze", disk], check=True)
 
 
 def lose_w1(dev: DevCluster) -> None:
