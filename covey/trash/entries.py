@@ -15,6 +15,8 @@ OLD_COPY_CAUSE = "remove-old-copy"
 """The cause of a volume that was removed after its service had switched to a copy on another node."""
 UNSENT_CAUSE = "unsent-writes"
 """The cause of a volume whose service was switched to an older standby. Only the user deletes its files."""
+RESTORE_CAUSES = ("restore", "revert", "trash-restore")
+"""The causes of files that a user has replaced by a restore. They are discarded, even if a short disk has them pinned."""
 
 
 class TrashKind(StrEnum):

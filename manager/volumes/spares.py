@@ -25,7 +25,7 @@ from covey.model.states import VolumeFault, VolumeState
 from covey.model.volume_history import branch_of
 from covey.model.volume_states import has_directory
 from covey.model.volumes import is_volume_name
-from covey.trash.entries import UNSENT_CAUSE, entry_id
+from covey.trash.entries import RESTORE_CAUSES, UNSENT_CAUSE, entry_id
 from manager.store.draft import Draft
 from manager.store.view import BY_BOUND, BY_NODE, BY_PLACE, BY_REPLACED, BY_STATE, BY_VOLUME, View
 
@@ -159,7 +159,8 @@ def _first_seen(
         if entry.is_pinned and not pin:  # the store may lack the reason, as after a restore of the cluster
             lost = (e for e in KnownCopies(draft).current(entry.name) if is_out_of_reach(draft, e))
             pin = mark.id if mark else next((each.id for each in lost), PINNED_FOR_GOOD)
-        is_kept = entry.files_ns or entry.is_permanent or entry.is_pinned or entry.cause == UNSENT_CAUSE
+        is_left = entry.is_permanent and entry.cause not in RESTORE_CAUSES
+        is_kept = entry.files_ns or is_left or entry.is_pinned or entry.cause == UNSENT_CAUSE
         is_rejected = was.retirement is not None and was.fault is VolumeFault.GONE_BACK
         known = SpareCopy(location_id(node_id, entry.id), name=entry.name, node_id=node_id, entry_id=entry.id)
         known = replace(known, is_removed=is_rejected or not is_kept, pinned_for=pin)

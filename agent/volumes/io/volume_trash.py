@@ -11,7 +11,7 @@ from agent.volumes.node_volumes import VolumeRecord
 from agent.volumes.volumes import DATA_ID, UNWRITTEN, Volumes
 from covey.io import files
 from covey.model.objects import VolumeMark
-from covey.trash.entries import TrashKind, TrashNote
+from covey.trash.entries import RESTORE_CAUSES, TrashKind, TrashNote
 from covey.trash.folders import VOLUME, names_in
 
 from .trash import TURNED_OFF, Trash
@@ -68,7 +68,10 @@ def removal_note(volumes: Volumes, volume: VolumeRecord, cause: str) -> TrashNot
 
 
 def plan_exchange(trash: Trash, volumes: Volumes, volume: VolumeRecord, cause: str | None) -> str:
-    """With a `cause`, have a volume's present files go to the trash. Returns a warning if they cannot stay there."""
+    """With a `cause`, have a volume's present files go to the trash. Returns a warning if they do not expire as usual.
+
+    A restore promises an undo, so written files that a short disk would evict are pinned instead.
+    """
     name, data = volume.name, volumes.named(volume.name)
     unwritten = data.with_name(UNWRITTEN).exists()
     files.remove(data.with_name(UNWRITTEN))
@@ -78,6 +81,12 @@ def plan_exchange(trash: Trash, volumes: Volumes, volume: VolumeRecord, cause: s
     note = replaced_note(volume, cause, unwritten=unwritten)
     if (refusal := trash.refusal(data, note)) == TURNED_OFF:
         warning = f"the previous files of volume {name} were deleted: {refusal} on its node"
+    elif refusal and cause in RESTORE_CAUSES and not unwritten:
+        trash.folders.plan_to_keep(volumes.stage(name), replace(note, pinned=True))
+        warning = (
+            f"{refusal}, so the previous files of volume {name} are pinned in the trash, and do not expire; once you "
+            "no longer need them, free their space: find them with `covey trash ls`, and run `covey trash rm ID`"
+        )
     else:
         trash.folders.plan_to_keep(volumes.stage(name), note)
         warning = (

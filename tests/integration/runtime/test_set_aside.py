@@ -15,6 +15,7 @@ import pytest
 from agent.volumes.io.volume_files import STAGE
 from agent.volumes.node_trash import TrashPolicy
 from agent.volumes.node_volumes import IMPORT, VolumeRecord
+from agent.volumes.volumes import UNWRITTEN
 from covey.errors import Conflict, InvalidArgument, NotFound, Unavailable
 from tests.support.data.node_volumes import (
     MIB,
@@ -200,6 +201,7 @@ def test_the_oldest_files_make_room_for_a_restore(small: Path) -> None:
             await restore(volumes, "a", "b", name="other", size=4 * MIB)
             await restore(volumes, "a", "b", size=3 * MIB)
             assert not told
+            (volumes._volumes.named("data").with_name(UNWRITTEN)).touch()
             await restore(volumes, "c", size=7 * MIB)
             assert (held(small, "other"), held(small)) == (["b"], ["a", "b", "c"])
             assert told == [("other", "a restore needs the space")]
@@ -218,6 +220,7 @@ def test_the_oldest_files_go_while_the_disk_is_above_the_threshold(small: Path) 
             volumes._trash.on_evicted = lambda _, why: told.append(why)
             await restore(volumes, "a", "b", size=4 * MIB)
             assert not await volumes._trash.collect()
+            (volumes._volumes.named("data").with_name(UNWRITTEN)).touch()
             (warning,) = await volumes.restore("data", pieces(archive("c", 7 * MIB)), None)
             assert "76 % full, so the files of volume data that are set aside will be deleted" in warning
             assert not await volumes.restore("data", pieces(archive("d", 2 * MIB)), None, cause=IMPORT)

@@ -8,6 +8,7 @@ import pytest
 
 from agent.volumes.node_trash import TrashPolicy
 from agent.volumes.stored_volumes import StoredVolumes
+from agent.volumes.volumes import UNWRITTEN
 from covey.errors import InvalidArgument
 from covey.io.waiting import cancel_and_wait
 from tests.support.data.node_volumes import MIB, agent_volumes, archive, pieces, restore, write
@@ -46,11 +47,24 @@ def trashed(volumes: StoredVolumes) -> list[str]:
 @on_20_mib
 async def test_lesser_entries_give_way_to_a_removed_volume(volumes: StoredVolumes) -> None:
     await fill(volumes, db=5)
-    await restore(volumes, "a", "b", size=6 * MIB)
+    await restore(volumes, "a", size=6 * MIB)
+    volumes._volumes.named("data").with_name(UNWRITTEN).touch()
+    await restore(volumes, "b", size=6 * MIB)
     assert await remove(volumes, "db") == [""]
     running = asyncio.create_task(volumes._trash.run())
     await wait_until_async("the eviction", lambda: trashed(volumes) == ["db"])
     await cancel_and_wait(running)
+
+
+@on_20_mib
+async def test_a_short_disk_keeps_the_written_files_that_a_restore_replaces(volumes: StoredVolumes) -> None:
+    await fill(volumes, other=15, data=2)
+    (warning,) = await volumes.restore("data", pieces(archive("a", 1)), None)
+    assert "the previous files of volume data are pinned in the trash" in warning
+    assert not await volumes._trash.collect()
+    (entry,) = await volumes._trash.list()
+    await volumes.restore_trashed("data", entry.number, volumes.uses("data"))
+    assert (volumes._volumes.named("data") / "rows").stat().st_size > 2 * MIB
 
 
 @on_20_mib
