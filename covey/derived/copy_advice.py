@@ -10,7 +10,7 @@ from covey.model.stored_objects import StoredObjects
 from covey.model.volume_history import VolumeHistory
 
 from .known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
-from .lost_data import is_lost_node, left_by, recover_advice, services_needing
+from .lost_data import backups_of, is_lost_node, left_by, recover_advice, services_needing
 
 _WAYS_MAX = 3
 
@@ -34,6 +34,9 @@ def survivors(known: KnownCopies, volume: Volume) -> list[KnownCopy]:
         volume.fault is VolumeFault.GONE_BACK
     ):  # even its present files are newer than those of an earlier volume
         found = [e for e in found if e.owner_id in ancestors or e.latest_ns >= volume.meta.created_at_ns]
+    is_lost = volume.state is not VolumeState.OLD and volume.fault is not VolumeFault.GONE_BACK
+    if is_lost and all(each.is_removed for each in found) and backups_of(known.view, [volume]).at_ns:
+        return []  # the store has only the last backup of a series, and a recovery looks for an earlier one
     backups = (e for e in found if e.kind in BACKUP_KINDS and not (e.obstacle or e.is_removed))
     own = [each for each in backups if each.owner_id in ancestors]
     recovery = _recovery(known, volume) if own else None

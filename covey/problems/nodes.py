@@ -88,18 +88,18 @@ def _if_lost(facts: ProblemFacts, node: Node, word: str) -> str:
 
 def _best_copy(facts: ProblemFacts, copies: Sequence[Volume], *, is_replaceable: bool) -> str:
     """Say in a few words what else there is of the data of one slot. Of several volumes, it is the oldest best copy."""
-    others = filter(None, (survivors(facts.copies, each) for each in copies))
-    best = [min(found, key=lambda each: bool(each.obstacle)) for found in others]
+    others = [survivors(facts.copies, each) for each in copies]
+    kept = filter(None, ([each for each in found if not each.is_removed] for found in others))
+    best = [min(found, key=lambda each: bool(each.obstacle)) for found in kept]
     # A directory that is in place has the member's own files, as on its host after that has joined again.
     in_place = (e.kind == CopyKind.STANDBY or (e.kind == CopyKind.OLD and not e.obstacle) for e in best)
     if is_replaceable and not any(in_place):
         return "a member, to be replaced"
-    if not best:  # the state of a recovered cluster may be older than all backups
-        is_unread = (
-            any(each.state is VolumeState.IN_DOUBT for each in copies)
-            and backups_of(facts.view, copies).series
-        )
-        return "its backups are yet to be read" if is_unread else "no known backup"
+    if not best:  # the state has only the last backups, and that of a recovered cluster may be older than all
+        saved = backups_of(facts.view, copies)
+        if saved.at_ns or (saved.series and any(each.state is VolumeState.IN_DOUBT for each in copies)):
+            return "its backups are yet to be read"
+        return "only files that were removed or replaced" if any(others) else "no known backup"
     copy = min(best, key=lambda each: each.latest_ns)
     part = "partial " if len(best) < len(copies) else ""
     if copy.kind == CopyKind.STANDBY:

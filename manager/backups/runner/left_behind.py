@@ -116,12 +116,17 @@ class LeftBehind:
             together[each.kind, each.node_id].setdefault(each.volume, each)
         for some in islice(together.values(), _BETTER_SHOWN):
             first = (copies := list(some.values()))[0]
-            has = "has" if beats(first, self._taken[first.volume]) else "may have"
+            names, taken = listed(sorted(some)), self._taken[first.volume]
             once = f" once it can be reached ({first.obstacle})" if first.obstacle else ""
-            yield (
-                f"volume {listed(sorted(some))} {has} a better copy, {copy_name(first)}; to go on with that "
-                f"instead{once}: {self.command(copies)}"
-            )
+            if first.has_own_writes or taken.is_removed:  # each may have writes that the other lacks
+                text = (
+                    f"volume {names} has another copy that may have writes that it lacks, {copy_name(first)}; to get "
+                    "them, and give up what only the chosen copy has, go on with that"
+                )
+            else:
+                has = "has" if beats(first, taken) else "may have"
+                text = f"volume {names} {has} a better copy, {copy_name(first)}; to go on with that"
+            yield f"{text} instead{once}: {self.command(copies)}"
 
     # --- the present files ---
 

@@ -4,15 +4,22 @@ import pytest
 from click.testing import CliRunner
 
 from cli.commands import restore as command
+from covey.derived.copy_advice import survivors
 from covey.derived.known_copies import KnownCopies
 from covey.errors import Corrupt, FailedPrecondition
+from covey.model.assignments import ReportedTrash, TrashReport
+from covey.model.objects import SpareCopy
 from covey.model.service_restores import ServiceRestorePlan
 from covey.wording.giving_up import cut_off_text, down_text
+from manager.store.draft import Draft
 from manager.volumes.restores import check_not_restoring
+from manager.volumes.spares import record_trash
+from tests.support.planners.problems import problems_of
 from tests.support.planners.restore_scenes import (
     BOTH,
     NEW,
     MakeScene,
+    after_a_return,
     failing,
     from_a_standby,
     from_another_trash,
@@ -82,6 +89,38 @@ async def test_a_named_backup_is_compared_with_later_ones() -> None:
     (better,) = (each for each in cluster.shown.warnings if "better copy" in each)
     await cluster.command("db", *copies_in(better))
     assert cluster.serving()[1:] == ("backup 3", "backup 4")
+
+
+async def test_a_diverged_copy_is_not_called_better() -> None:
+    cluster = await after_a_return()
+    await cluster.command("db", "backup")
+    await cluster.command("db", *copies_in(cluster.said[-1].partition("to get them back: ")[2]))
+    assert not any("better copy" in each for each in cluster.shown.warnings)
+    (other,) = (each for each in cluster.shown.warnings if "may have writes that it lacks" in each)
+    await cluster.command("db", *copies_in(other))
+    assert cluster.serving() == NEW
+
+
+async def test_discarded_files_are_not_advised_while_a_recovery_takes_a_backup() -> None:
+    cluster = await after_a_return()
+    cluster.save()
+    await cluster.command("db", "c")
+    cluster.lose("c")
+    known = KnownCopies(cluster.tables)
+    assert any(each.is_removed and each.kind == "trash" for each in known.of_volume("data"))
+    assert not any(each.is_removed for each in survivors(known, *known.current("data"))[:1])
+    texts = " ".join(f"{each.cause} {each.remedy}" for each in problems_of(cluster))
+    assert "removed or replaced" not in texts
+    assert "no known backup" not in texts
+    await cluster.command()
+    assert cluster.serving()[1:] == ("backup 1", "backup 2")
+
+
+def test_replaced_files_that_a_short_disk_has_pinned_count_as_discarded() -> None:
+    draft = Draft(saved().tables)
+    entry = ReportedTrash("0123456789ab", name="data", cause="restore", is_permanent=True)
+    list(record_trash(draft, "c", TrashReport((entry,), ()), 0))
+    assert [(e.is_removed, e.is_permanent) for e in draft.all(SpareCopy)] == [(True, True)]
 
 
 async def test_the_advice_for_a_passed_over_standby_takes_its_volumes_together() -> None:
