@@ -58,18 +58,22 @@ async def converge(
     revision_before: int = 0,
     stuck: Collection[str] = (),
     volumes: Collection[str] = (),
+    restored: int = 0,
 ) -> Progress:
     """Wait until the service has reached its goal and kept it for a while. Return the last assessment.
 
     Raises FailedPrecondition if the update has failed or the time is up, NotFound if the service
     is removed, and Unavailable if the manager is lost. The operation continues in all cases.
-    For `revision_before`, see `assess_service`; for `stuck`, `DataWaitWatch`; for `volumes`, `ConcernedTasks`.
+    For `revision_before`, see `assess_service`; for `stuck`, `DataWaitWatch`; for the rest, `ConcernedTasks`.
     However it ends, it warns of data that the service went on without, and of forced stops.
     """
     loop = asyncio.get_running_loop()
     stops = ForcedStops(None if goal is ConvergeGoal.TASKS else revision_before)
     watching = _Watching(
-        cluster, service_id, stops.note, ConcernedTasks(volumes) if goal is ConvergeGoal.TASKS else None
+        cluster,
+        service_id,
+        stops.note,
+        ConcernedTasks(volumes, restored) if goal is ConvergeGoal.TASKS else None,
     )
     assess = partial(assess_service, goal=goal, revision_before=revision_before)
     reader = loop.create_task(watching.run())

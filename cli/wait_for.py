@@ -31,6 +31,7 @@ class WaitTarget:
     revision_before: int = 0
     image: str = ""  # that the command has asked for, as `image_of` gives it
     volumes: tuple[str, ...] = ()  # only the tasks that mount one of these are waited for
+    restored: int = 0  # a slot; the others are not waited for while they lack their data
     checks_routes: bool = False  # a route has got another port, and no rollout looks at that
 
 
@@ -126,7 +127,14 @@ async def _converge_and_judge(cluster: ClusterClient, service: WaitTarget, quiet
     is_update = goal is ConvergeGoal.UPDATE or before > 0
     try:
         moment = await converge(
-            cluster, id, goal, ProgressDisplay(quiet), service.timeout_s, before, volumes=service.volumes
+            cluster,
+            id,
+            goal,
+            ProgressDisplay(quiet),
+            service.timeout_s,
+            before,
+            volumes=service.volumes,
+            restored=service.restored,
         )
     except RolledBackError as error:
         await judge_update(cluster, error.detail, waits=False, quiet=quiet)  # it may know why

@@ -1,6 +1,7 @@
 """`covey restore`: brings back the data of a service, from any of its copies. The leader does the work."""
 
 from contextlib import aclosing
+from dataclasses import replace
 
 import click
 from click import echo
@@ -180,10 +181,17 @@ class _Restore:
                 raise SomeFailedError from error
         wait_for(self._host, run(self._targets), quiet=False)
         echo(f"Restored {self.plan.slot}")
+        print_notes(run(self._awaited_data))
+
+    async def _awaited_data(self) -> tuple[str, ...]:
+        async with connect(self._host) as cluster:
+            return (await cluster.get_service(self.plan.service_id)).awaited_data
 
     async def _targets(self) -> list[WaitTarget]:
         async with connect(self._host) as cluster:
-            return (await moved_services(cluster, [self.plan.service_id]))[0]
+            targets, _ = await moved_services(cluster, [self.plan.service_id])
+        place = self.plan.slot.rpartition(".")[2]
+        return [replace(each, restored=int(place) if place.isdecimal() else 0) for each in targets]
 
     async def _outcome(self) -> ServiceRestore | None:
         """Wait for the end of the record, also across an election. None if the restore has not begun."""

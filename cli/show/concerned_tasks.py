@@ -15,10 +15,13 @@ from covey.model.volumes import depends_on_node, volume_name
 
 
 class ConcernedTasks:
-    """Follows one service. If the command is about `volumes`, only the slots that mount one of them count."""
+    """Follows one service. If the command is about `volumes`, only the slots that mount one of them count.
 
-    def __init__(self, volumes: Collection[str] = ()) -> None:
-        self._volumes = volumes
+    If it has `restored` a slot, the others that still wait for their data do not.
+    """
+
+    def __init__(self, volumes: Collection[str] = (), restored: int = 0) -> None:
+        self._volumes, self._restored = volumes, restored
         self._earlier: set[str] | None = None  # the tasks that had failed before the command
 
     def of(self, progress: Progress) -> Progress:
@@ -35,10 +38,11 @@ class ConcernedTasks:
 
     def _in_own_slots(self, progress: Progress) -> Progress:
         detail, spec = progress.detail, progress.detail.stable.spec
-        if not self._volumes or spec.mode.kind is not ServiceModeKind.REPLICATED:
+        others = {e.slot for e in progress.tasks if self._restored not in (0, e.slot) and awaits_data(e)}
+        if not (self._volumes or others) or spec.mode.kind is not ServiceModeKind.REPLICATED:
             return progress
         every = (Task(service_id=detail.service.id, slot=n) for n in range(1, detail.desired + 1))
-        if not (slots := {each.slot for each in every if self._mounts(spec, each)}):
+        if not (slots := {e.slot for e in every if not self._volumes or self._mounts(spec, e)} - others):
             return progress
         tasks = tuple(task for task in progress.tasks if task.slot in slots)
         notes = detail.awaited_data if any(map(awaits_data, tasks)) else ()

@@ -1,11 +1,13 @@
 """A command waits only for the tasks that it concerns, and prints only their present errors."""
 
 import pytest
+from msgspec.structs import replace
 
 from cli.show.concerned_tasks import ConcernedTasks
 from cli.show.service_convergence import ConvergeGoal, assess_service
 from covey.client.views import Progress, ServiceDetail
 from covey.model.objects import Meta, Revision, Service, Task, TaskStatus
+from covey.model.reasons import TaskReason
 from covey.model.specs import ContainerSpec, Mount, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import MountKind, TaskState
 
@@ -28,6 +30,19 @@ def progress(*tasks: Task) -> Progress:
 def test_only_the_members_of_a_volume_are_waited_for(volumes: list[str], is_done: bool) -> None:
     moment = ConcernedTasks(volumes).of(progress(task(1, TaskState.RUNNING), task(2, TaskState.PENDING)))
     assert assess_service(moment, ConvergeGoal.TASKS).converged is is_done
+
+
+@pytest.mark.parametrize(
+    ("restored", "reason", "is_done"),
+    [(1, TaskReason.AWAITS_DATA_FOREVER, True), (2, TaskReason.AWAITS_DATA_FOREVER, False), (1, "", False)],
+)
+def test_a_restore_does_not_wait_for_another_slot_that_lacks_its_data(
+    restored: int, reason: str, is_done: bool
+) -> None:
+    second = task(2, TaskState.PENDING)
+    both = progress(task(1, TaskState.RUNNING), replace(second, status=replace(second.status, reason=reason)))
+    both = replace(both, detail=replace(both.detail, awaited_data=("mem.2 waits",) if reason else ()))
+    assert assess_service(ConcernedTasks(restored=restored).of(both), ConvergeGoal.TASKS).converged is is_done
 
 
 def test_a_failure_from_before_the_command_is_shown_only_in_a_crash_loop() -> None:
