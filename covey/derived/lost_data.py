@@ -142,6 +142,28 @@ def backups_of(view: StoredObjects, volumes: Sequence[Volume]) -> VolumeBackups:
     )
 
 
+def lost_folders(view: StoredObjects, service: Service, slot: int) -> list[Volume]:
+    """List the written folders on lost nodes that hold a slot without volumes. Only an empty start releases it."""
+    bound = volumes_of_slot(view, service, slot) if slot else []
+    if not all(is_folder(each.name) for each in bound):
+        return []
+    return [each for each in bound if is_lost_node(view, each.home) and _may_have_data(view, each)]
+
+
+def folder_dump(view: StoredObjects, service: str, slot: int, folder: Volume) -> BackupSeries | None:
+    """Find the series with the last dump that a slot has made on the node of a folder."""
+    if not is_folder(folder.name):
+        return None
+    found = (
+        each
+        for each in view.all(BackupSeries)
+        if (each.source.service, each.source.place, each.source.volume) == (service, str(slot), "")
+        and each.good_id
+        and folder.home in (each.source.lineage, (view.get(Task, each.source.lineage) or Task()).node_id)
+    )
+    return max(found, key=lambda each: each.good_at_ns, default=None)
+
+
 def choice_after_restore(view: StoredObjects, name: str, node_id: str) -> Advice | None:
     """Return the `covey volume use` with which a restore on a node ends: if it is for a volume that is lost elsewhere."""
     bindings = (each for each in view.all(Binding) if each.name == name and not is_of_node(each))

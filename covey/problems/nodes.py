@@ -9,6 +9,7 @@ from covey.derived.known_copies import BACKUP_KINDS, CopyKind
 from covey.derived.lost_data import (
     backups_of,
     data_on,
+    folder_dump,
     is_member,
     last_standbys_on,
 )
@@ -68,9 +69,12 @@ def _last_standbys(facts: ProblemFacts, node: Node) -> str:
 def _if_lost(facts: ProblemFacts, node: Node, word: str) -> str:
     """Say what to do if a node never returns: name the standbys or backups of its data, before its removal."""
     backups = dict[str, str]()
-    for service, _slot, copies in data_on(facts.view, node.id):
+    for service, slot, copies in data_on(facts.view, node.id):
         is_replaceable = is_member(stable_revision(facts.view, service).spec)
         backups[service.name] = _best_copy(facts, copies, is_replaceable=is_replaceable)
+        dumps = filter(None, (folder_dump(facts.view, service.name, slot, each) for each in copies))
+        if not is_replaceable and (dump := next(dumps, None)):
+            backups[service.name] = f"dump from {age((facts.now_ns - dump.good_at_ns) / 1e9)} ago"
     names = sorted({service.name for service, left in leavers(facts) if left.home == node.id})
     left = (
         f"It still has the data that {listed(names)} started without, which its removal gives up. "

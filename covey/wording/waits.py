@@ -16,7 +16,7 @@ from covey.model.volumes import is_folder
 from covey.supported_releases import is_refused
 
 from .advice import advice_command, advice_text, hint_text
-from .ways_back import REPLACE_MEMBER, restore_text, ways_text
+from .ways_back import REPLACE_MEMBER, folder_dump_text, restore_text, ways_text
 
 _FAULTS = {
     VolumeFault.VANISHED: "the files of {what} have vanished from node {node}",
@@ -160,7 +160,8 @@ class WaitTexts:
         start = f"upgrade {name}, whose release is too old" if is_refused(node) else f"start {name} again"
         lost = f"{start}, which loses nothing; if {name} is lost for good, "
         if is_folder(volume.name):
-            return lost + self._folder_start(wait)
+            dump = folder_dump_text(self._known, self._waits.in_force, task.slot, volume)
+            return lost + self._folder_start(wait) + (dump and f", or {dump}")
         restore, empty = self._restore(task, volume), hint_text(empty_advice(self._waits, wait), names)
         move = advice_text(Advice(AdviceKind.MOVE, volume=volume.name), names)
         joint = "then" if restore.endswith(REPLACE_MEMBER) else "or"

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from covey.derived.copy_advice import best_ways, newer_copies, survivors
 from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
-from covey.derived.lost_data import backups_of, for_writer, is_member, recover_advice
+from covey.derived.lost_data import backups_of, folder_dump, for_writer, is_member, recover_advice
 from covey.model.backups import moment_text
 from covey.model.names import listed
 from covey.model.objects import Advice, Volume
@@ -64,8 +64,32 @@ def ways_text(known: KnownCopies, volume: Volume) -> str:
     return ways_among(known, survivors(known, volume))
 
 
+def load_command(slot: str, backup_id: str, *, is_database: bool) -> str:
+    """Return the command that loads a dump. It names the id, since an empty database may be dumped meanwhile."""
+    return f"covey restore {slot} --from {backup_id}{'' if is_database else ' --command COMMAND'}"
+
+
+def empty_folder_text(slot: str) -> str:
+    """Say how a slot that has lost its folder gets a task that can load a dump."""
+    return (
+        "make an empty folder at that path on the other nodes, keep clients away, "
+        f"run `covey service start --empty {slot}`"
+    )
+
+
+def folder_dump_text(known: KnownCopies, spec: ServiceSpec, slot: int, folder: Volume) -> str:
+    """Say how a slot that has lost a folder goes on from its dump; empty if it has none."""
+    if is_member(spec) or (dump := folder_dump(known.view, spec.name, slot, folder)) is None:
+        return ""
+    name = f"{spec.name}.{slot}"
+    load = load_command(name, dump.good_id, is_database=not spec.backup_command)
+    return f"restore the dump of {moment_text(dump.good_at_ns)}: {empty_folder_text(name)}, and then `{load}`"
+
+
 def restore_text(known: KnownCopies, spec: ServiceSpec, slot: int, volume: Volume) -> str:
     """Say how a slot gets its data back if its volume is lost; empty if there is no other copy, and no backups."""
+    if dump := folder_dump_text(known, spec, slot, volume):
+        return dump
     others, backups = survivors(known, volume), backups_of(known.view, [volume])
     if is_member(spec) and all(each.kind != CopyKind.STANDBY for each in others):
         return shard_text(known, spec.name, slot, backups.at_ns) + REPLACE_MEMBER

@@ -21,7 +21,8 @@ from .restore_target import is_bound, is_in_doubt
 
 def end_series(draft: Draft, series: BackupSeries) -> None:
     """Keep only what the list of copies needs of a series that gets no new backups. Without a backup, that is nothing."""
-    if not (series.good_id and (series.source.volume or series.volumes)):
+    is_of_folder = series.node_id and series.source.lineage == series.node_id
+    if not (series.good_id and (series.source.volume or series.volumes or is_of_folder)):
         draft.delete(BackupSeries, series.id)
     elif not series.has_ended:
         idle = replace(series, schedule=ScheduleState(), owed_ns=0, ends_by_ns=0, failures=0, error="")

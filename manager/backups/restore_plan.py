@@ -18,6 +18,7 @@ from covey import limits
 from covey.backups.databases import database_setting
 from covey.backups.dumped_files import ALL_FILES, dumped_files, saved_mounts
 from covey.backups.selection import ChosenBackup
+from covey.derived.lost_data import lost_folders
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import has_dump, time_text
 from covey.model.names import listed, node_name
@@ -26,6 +27,7 @@ from covey.model.quantity import plural
 from covey.model.services.slot_key import is_global_place, slot_number
 from covey.model.specs import BackupPolicy, Mount, ServiceSpec
 from covey.model.states import NodeState
+from covey.wording.ways_back import empty_folder_text, load_command
 from manager.store.lookup import find_node
 from manager.store.view import BY_VOLUME, View
 from manager.volumes.mounts import mounted_volumes
@@ -145,8 +147,8 @@ def plan_restore(
     spec = _as_dumped(target.spec, dump, is_own=not into)
     dumped = sorted(name for name, mount in mounts.items() if dumped_files(spec, mount.source))
     absent = [name for name in mounts if name not in found and not _has_data(view, node, name)]
-    there = target_at(view, target.name, target.service, place)
     if dump is not None:
+        _check_folders(view, there := target_at(view, target.name, target.service, place), dump, into=into)
         _check_dump(view, there, node, has_volumes=bool(dumped), force=force)
     formers = _former_ids(view, target, node, mounts)
     volumes = [
@@ -333,6 +335,18 @@ def check_no_shared_storage(plan: RestorePlan, devices: Mapping[str, str]) -> No
         raise FailedPrecondition(
             f"{plan.service} shares {listed(names)} with {plan.original}, whose data a restore into it would "
             "replace; give it volumes of its own"
+        )
+
+
+def _check_folders(view: View, target: RestoreTarget, dump: ChosenBackup, *, into: str) -> None:
+    """Refuse a dump for a slot that waits for a folder on a lost node: no task would start to load it."""
+    folders = lost_folders(view, target.service, slot_number(target.slot.place)) if target.service else []
+    if folders:
+        load = load_command(target.shown, dump.backup.id, is_database=bool(dump.backup.database))
+        raise FailedPrecondition(
+            f"{target.shown} lacks its data: folder {listed([each.name for each in folders])} is on a node that is "
+            f"down or removed. Start that again if you can, which loses nothing. To go on from the dump, "
+            f"{empty_folder_text(target.shown)}, and then {'this command again' if into else f'`{load}`'}"
         )
 
 

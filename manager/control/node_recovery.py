@@ -13,7 +13,7 @@ from covey.backups.selection import ChosenBackup, choose_backups
 from covey.derived.bindings import slots_of
 from covey.derived.copy_advice import survivors
 from covey.derived.known_copies import BACKUP_KINDS, KnownCopies, KnownCopy, is_out_of_reach, is_up
-from covey.derived.lost_data import backups_of, is_member, volumes_of_slot, writing_slots
+from covey.derived.lost_data import backups_of, folder_dump, is_member, volumes_of_slot, writing_slots
 from covey.derived.recovery_plan import RecoveryPlan, RecoveryStep, RecoverySwitch
 from covey.errors import InvalidArgument, Refused
 from covey.model.backup_schedules import with_schedule
@@ -25,7 +25,7 @@ from covey.model.states import AdviceKind, NodeRole, VolumeFault
 from covey.model.volume_history import VolumeHistory
 from covey.model.volumes import is_folder
 from covey.wording.advice import advice_command
-from covey.wording.ways_back import REPLACE_MEMBER, shard_text, ways_among
+from covey.wording.ways_back import REPLACE_MEMBER, folder_dump_text, load_command, shard_text, ways_among
 from manager.backups.restore_plan import NodeHasData, RestorePlan, plan_restore
 from manager.backups.restore_progress import foresee_restore
 from manager.backups.restore_target import NoEmptyNode, is_in_doubt, own_target
@@ -288,7 +288,8 @@ class _Planner:
         """Plan the step of a slot."""
         step = RecoveryStep(slot.service.name, str(slot.number))
         if slot.waits and (why := self._obstacle(slot)):
-            return replace(step, skipped=why, backup_at_ns=slot.backups.at_ns)
+            dump = self._folder_dump(slot)
+            return replace(step, skipped=why, backup_at_ns=dump.good_at_ns if dump else slot.backups.at_ns)
         near = (each for each in slot.volumes if slot.waits and not is_out_of_reach(self._draft.base, each))
         intact = {each.id for each in near if not is_restoring(each)}
         if len(intact) == len(slot.volumes):
@@ -349,6 +350,10 @@ class _Planner:
     def _start_empty(self, slot: LostSlot) -> str:
         return self._command(start_empty_advice(self._draft.base, slot))
 
+    def _folder_dump(self, slot: LostSlot) -> BackupSeries | None:
+        found = (folder_dump(self._draft.base, slot.service.name, slot.number, e) for e in slot.volumes)
+        return next(filter(None, found), None)
+
     def _obstacle(self, slot: LostSlot) -> str:
         """Say why a backup is not the way for a slot that waits, and what is; empty if it is."""
         if is_member(slot.spec):
@@ -359,7 +364,10 @@ class _Planner:
                 f"it is a member of clustered software; {shard}{host}{REPLACE_MEMBER}, then run: "
                 f"{self._start_empty(slot)}"
             )
-        lost = (each for each in slot.volumes if is_out_of_reach(self._draft.base, each))
+        lost = [each for each in slot.volumes if is_out_of_reach(self._draft.base, each)]
+        for each in lost:
+            if dump := folder_dump_text(self._known, slot.spec, slot.number, each):
+                return f"its data was in folder {each.name}; unless you have those files, {dump}"
         if folders := [each.name for each in lost if is_folder(each.name)]:
             then = f"; `covey backup ls {slot.service.name}` lists what can be restored then"
             return (
@@ -407,6 +415,9 @@ class _Planner:
                 f"destination`, or go on without it: covey service update --accept-risk {slot.service.name}"
             )
             return replace(step, skipped=text)
+        if not ways and (dump := self._folder_dump(slot)):
+            load = load_command(slot.name, dump.good_id, is_database=not slot.spec.backup_command)
+            ways = f"unless you have loaded its dump of {moment_text(dump.good_at_ns)} since: {load}"
         ways = (
             ways or f"no other copy of what it had in {listed([each.name for each in slot.volumes])} is known"
         )

@@ -9,7 +9,14 @@ from covey.backups.selection import ChosenBackup, choose_backups, is_meant
 from covey.derived.bindings import counts_as_written
 from covey.derived.copy_advice import survivors
 from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
-from covey.derived.lost_data import backups_of, is_lost_node, left_by, volumes_of_slot, writing_slots
+from covey.derived.lost_data import (
+    backups_of,
+    is_lost_node,
+    left_by,
+    lost_folders,
+    volumes_of_slot,
+    writing_slots,
+)
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Refused
 from covey.model.backups import Backup, SeriesEntry, slot_name
 from covey.model.names import listed
@@ -77,7 +84,9 @@ def slot_data(view: View, service: Service, place: str) -> SlotData:
     # A recovered cluster may not know that a volume was written. Its backups tell.
     saved = backups_of(view, gone).volumes if gone else ()
     lost = [e.name for e in bound if is_restoring(e) or (e in gone and (e in written or e.name in saved))]
-    has_data = not (is_unloaded or lost) and bool(written or not volumes)
+    has_data = not (is_unloaded or lost or lost_folders(view, service, number)) and bool(
+        written or not volumes
+    )
     lacks = () if has_data else sorted(lost if lost and not is_unloaded else volumes)
     is_closed = is_unloaded or bool(restoring_volumes(view, service, number))
     return SlotData(target, service, volumes, lacks, has_data, is_closed)

@@ -214,7 +214,8 @@ class RestoringCluster(LosingCluster):
         return next(entry_id(e.number) for some in self.trash.values() for e in some if e.files == files)
 
     def _is_up(self, node_id: str) -> bool:
-        return self.tables.get(Node, node_id).status.state is NodeState.READY
+        node = self.tables.get(Node, node_id)
+        return node is not None and node.status.state is NodeState.READY
 
     def settle(self) -> None:
         """Let the planners and the agents follow a change."""

@@ -206,6 +206,29 @@ async def test_a_dump_that_fails_over_a_folder_leaves_the_service_closed() -> No
     assert cluster.serving() == ()
 
 
+@pytest.mark.parametrize("is_removed", [False, True])
+async def test_all_advice_for_a_lost_folder_leads_to_its_dump(is_removed: bool) -> None:
+    cluster = saved(Mount(MountKind.BIND, "/srv/db", POSTGRES.target), backup_database="postgres")
+    cluster.lose("c")
+    assert "db (dump from " in cluster.problem("node-down:c")
+    texts = [cluster.waiting("svc-db")[0].status.err, *(cluster.remove_c() if is_removed else ())]
+    texts.append(cluster.recovery().steps[0].skipped)
+    for copies in ((), ("backup",), ("00000001",)):
+        with pytest.raises(FailedPrecondition, match=r"db\.1 lacks its data: folder /srv/db") as raised:
+            await cluster.command("db", *copies)
+        texts.append(str(raised.value))
+    assert cluster.record() is None
+    load = "covey restore db.1 --from 00000001"
+    for text in texts:
+        assert f"`covey service start --empty db.1`, and then `{load}`" in text
+    cluster.start_empty("svc-db", 1)
+    cluster.settle()
+    assert load in cluster.recovery().steps[0].skipped
+    await cluster.command("db.1", "00000001")
+    assert cluster.record().is_done
+    assert cluster.serving()[0] != "c"
+
+
 async def test_after_single_failed_statements_the_user_chooses() -> None:
     cluster = dumped()
     cluster.failed_statements = 2
