@@ -14,6 +14,7 @@ from typing import NamedTuple
 import pytest
 
 from agent.volumes.io import subvolumes
+from covey.client.backups import BackupClient
 from covey.client.switches import SwitchClient
 from covey.model.objects import SwitchRecord
 from devcluster import cluster, nodes, queries
@@ -99,6 +100,19 @@ def recovery(dev: DevCluster) -> Iterator[Recovery]:
 
 
 @contextmanager
+def unheard_switch(dev: DevCluster) -> Iterator[None]:
+    """Ask for the switch of a plan once the target's agent is frozen."""
+    plan = dev.call(lambda client: BackupClient(client.channel).plan_recovery("w1"))
+    nodes.pause(dev.paths, "w2", "agent")
+    try:
+        dev.call(lambda client: SwitchClient(client.channel).request(plan))
+        dev.until("the switch to begin", lambda: [e for e in switches(dev) if e.is_begun])
+        yield
+    finally:
+        nodes.resume(dev.paths, "w2")
+
+
+@contextmanager
 def held_switch(dev: DevCluster) -> Iterator[SwitchRecord]:
     """Confirm a recovery while the target's disk takes no writes, and kill the command in mid-switch.
 
@@ -131,7 +145,7 @@ def test_a_switch_can_be_cancelled_and_survives_its_command_and_the_leader(dev: 
     written, page = rows(dev, "w1"), (dev.paths.volumes("w1") / "pages/data/index").read_text()
     lose_w1(dev)
 
-    with held_switch(dev), recovery(dev) as watcher:
+    with unheard_switch(dev), recovery(dev) as watcher:
         watcher.read_until("Switching db.1")
         assert "Cancelled the switch of db.1" in output_of(dev, "service", "recover", "--cancel", "db")
         watcher.read_until("it was cancelled")
