@@ -11,6 +11,7 @@ from covey.derived.copy_advice import newer_copies
 from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy, down_at_ns, is_up
 from covey.derived.lost_data import is_lost_node
 from covey.model.names import listed, node_name
+from covey.model.nodes.conditions import LACKING_SPACE
 from covey.model.objects import Advice, BackupSeries, Node, Service, SpareCopy, Volume
 from covey.model.states import AdviceKind
 from covey.model.volume_history import VolumeHistory
@@ -171,6 +172,17 @@ def _may_follow(copy: KnownCopy, other: KnownCopy) -> bool:
 def left_volumes(view: View, slot: SlotData, node_id: str) -> list[Volume]:
     """List the volumes that a slot has at hand, and leaves if it goes to a node."""
     return [each for each in slot.bound if each.home != node_id and not is_lost(view, each)]
+
+
+def eviction_risks(view: View, left: Sequence[Volume]) -> list[str]:
+    """Name the `left` files that are on a disk so full that its trash may delete them at once."""
+    return [
+        f"the disk of node {node_name(node)} is nearly full, so its trash may delete the present files of volume "
+        f"{each.name} at once, and the restore could not be undone; free space there first, or make a backup"
+        for each in left
+        if each.is_written and (node := view.get(Node, each.home))
+        if any(condition.kind in LACKING_SPACE for condition in node.description.conditions)
+    ]
 
 
 def running_on(view: View, volumes: Sequence[Volume]) -> set[str]:

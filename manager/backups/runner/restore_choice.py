@@ -23,11 +23,12 @@ from manager.backups.restore_target import is_in_doubt
 from manager.backups.restore_warnings import left_out_warnings
 from manager.control.recovery_choice import backup_copies, beats
 from manager.data_check.check import check_change
+from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
 from manager.store.view import View
 from manager.volumes.restores import is_restoring
 
-from .left_behind import LeftBehind, left_volumes, running_on
+from .left_behind import LeftBehind, eviction_risks, left_volumes, running_on
 from .refusals import checked_backups
 from .service_restore_plan import CopyFiles, Part, PartPlanner, SwitchPart, Wishes, WritePart
 from .slot_copies import (
@@ -270,6 +271,9 @@ class RestoreChoice:
         if self._backups:
             accepted += checked_backups(self._view, self._found, self._backups, accepts_risk, risk_code)
             self._plan_backups(planner)
+        if planner.parts and (receiver := self._slot) is not None:
+            risks = eviction_risks(self._view, left_volumes(self._view, receiver, planner.parts[0].node.id))
+            accepted += check_change(Draft(self._view), accepted=accepts_risk, code=risk_code, others=risks)
         self.parts, self.warnings = planner.parts, [*self.warnings, *accepted, *planner.warnings]
         self.warnings += self._left_behind(self.receiver).warnings()
 

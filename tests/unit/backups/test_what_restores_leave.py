@@ -8,7 +8,8 @@ from covey.derived.copy_advice import survivors
 from covey.derived.known_copies import KnownCopies
 from covey.errors import Corrupt, FailedPrecondition
 from covey.model.assignments import ReportedTrash, TrashReport
-from covey.model.objects import SpareCopy
+from covey.model.nodes.conditions import DISK_NEARLY_FULL
+from covey.model.objects import NodeCondition, SpareCopy
 from covey.model.service_restores import ServiceRestorePlan
 from covey.wording.giving_up import cut_off_text, down_text
 from manager.store.draft import Draft
@@ -144,6 +145,16 @@ async def test_a_running_service_is_said_to_stop_and_gets_the_way_back(make: Mak
     assert steps[-2].startswith("keep the present files of volume data, more")
     assert not any("better copy" in each for each in cluster.shown.warnings)
     await cluster.command("db", *copies_in(cluster.said[-1].partition("to get them back: ")[2]))
+    assert cluster.serving() == before
+
+
+@pytest.mark.parametrize("make", [from_a_standby, from_another_trash])
+async def test_leaving_files_on_a_nearly_full_disk_is_a_risky_change(make: MakeScene) -> None:
+    cluster, copies, _ = await make()
+    before = cluster.serving()
+    cluster.describe(before[0], conditions=(NodeCondition(DISK_NEARLY_FULL),))
+    with pytest.raises(FailedPrecondition, match=f"the disk of node {before[0]} is nearly full"):
+        await cluster.command("db", *copies)
     assert cluster.serving() == before
 
 
