@@ -223,8 +223,16 @@ class WriteChecker:
                 continue
             if each.is_pinned:
                 yield f"(d) entry {each.id} on {node} stays pinned, although the data is back"
-            elif f"trash rm {each.id}" in problems:
+            elif f"trash rm {each.id}" in problems and not self._has_unsent_companion(node, each):
                 yield f"(e) a false alarm: entry {each.id} on {node} has nothing of its own"
+
+    def _has_unsent_companion(self, node: str, entry: TrashEntry) -> bool:
+        """The manual states that a snapshot that was not sent counts as a change of all the volumes that it has."""
+        left = (each for each in self.world.nodes[node].trash if each.name != entry.name)
+        return any(
+            each.files_ns == entry.files_ns and not each.rows <= self.world.served_rows(each.name)
+            for each in left
+        )
 
     def unnamed_writes(self) -> Iterable[str]:
         """Name the entries with writes that their service lacks, if no problem says that it lacks any."""
