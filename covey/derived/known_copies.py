@@ -439,8 +439,14 @@ class KnownCopies:
         return "" if may_return else homes.pop()
 
     def _entries_with(self, spare: SpareCopy, current: Sequence[Volume]) -> Iterator[SpareCopy]:
-        """Yield the entries of the other volumes of its slots that are in that trash, and of the same moment."""
-        for name in sorted({each.name for each in self._companions(current)}) if spare.files_ns else ():
+        """Yield the entries of the other volumes of its slots that are in that trash, and of the same moment.
+
+        While this volume is lost, one that has been brought back to that node keeps its files, which may be newer.
+        """
+        others = self._companions(current) if spare.files_ns else []
+        if any(is_out_of_reach(self.view, each) for each in current):
+            others = [each for each in others if each.home != spare.node_id or each.fault]
+        for name in sorted({each.name for each in others}):
             for each in self._spares.get(name, ()):
                 is_alike = abs(each.files_ns - spare.files_ns) <= limits.copy_moments_apart_ns
                 if is_alike and each.node_id == spare.node_id and not each.is_removed:

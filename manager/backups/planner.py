@@ -447,6 +447,16 @@ def record_success(
         draft.put(replace(good, owed_ns=0, failures=0, shrinking=shrinking or series.shrinking))
 
 
+def record_found(draft: Draft, known: BackupSeries, made: Backup) -> None:
+    """Record that a failed attempt has left a whole backup, so that the list of copies has it. A backup stays due."""
+    if (series := draft.get(BackupSeries, known.id)) is not None and made.marks:
+        good = replace(
+            series, address=known.address, good_id=made.id, good_at_ns=made.at_ns, good_marks=made.marks
+        )
+        good = replace(good, is_partial=made.partial, is_doubtful=made.lacks_database)
+        draft.put(replace(good, chosen_at_ns=0, chosen_id=""))
+
+
 def _with_warnings(view: View, series: BackupSeries, item: BackupItem, made: Backup) -> BackupSeries:
     """Note what a new backup lacks. If that is a database, its first warning says so."""
 

@@ -28,6 +28,16 @@ def test_no_backup_or_task_gets_an_old_disk_before_the_leader_knows_of_it() -> N
 
 
 @pytest.mark.campaign
+def test_a_backup_whose_last_answer_was_lost_is_listed() -> None:
+    assert run_seeds(840693, 1, "copies") == []
+
+
+@pytest.mark.campaign
+def test_the_advice_for_a_lost_volume_leaves_one_that_is_back() -> None:
+    assert run_seeds(840923, 1, "copies") == []
+
+
+@pytest.mark.campaign
 def test_a_seed_gives_the_same_run_again() -> None:
     runs = [CopiesWorld(3) for _ in range(2)]
     for world in runs:

@@ -52,6 +52,7 @@ from manager.backups.planner import (
     record_check,
     record_damage,
     record_end,
+    record_found,
     record_saved_marks,
     record_success,
     stamp_attempt,
@@ -117,7 +118,7 @@ class Attempts:
                 known, partial(record_end, attempt=attempt, error=text, failed=True, is_unready=is_unready)
             )
             if contents is not None:
-                await self._remove_leftovers(known)
+                await self._remove_leftovers(known, contents.series)
             return False
         log.info("made backup %s of %s, with %d bytes", made.id, name, made.size_bytes)
         text = await self._remove_old(attempt, contents, made, own.lacks if own else "")
@@ -363,12 +364,18 @@ class Attempts:
             return "" if old == [] else text
         return ""
 
-    async def _remove_leftovers(self, known: BackupSeries) -> None:
-        """Delete what a failed attempt has sent. Otherwise a dump command that keeps failing would fill the storage."""
+    async def _remove_leftovers(self, known: BackupSeries, before: SeriesEntry) -> None:
+        """Delete what a failed attempt has sent. Otherwise a dump command that keeps failing would fill the storage.
+
+        If only an answer was lost, its backup is whole. That is recorded, since no other attempt may follow.
+        """
         try:
             catalog = self._catalog(known)
             if (present := await catalog.entry(known.id)) and not self._access.is_read(known.id):
-                await catalog.forget(await catalog.contents(present), (), prune=True)
+                contents, earlier = await catalog.contents(present), {each.id for each in before.backups}
+                for made in (each for each in contents.series.backups[-1:] if each.id not in earlier):
+                    await self._record(known, partial(record_found, known=known, made=made))
+                await catalog.forget(contents, (), prune=True)
         except Exception as error:  # noqa: BLE001  the next attempt deletes the data
             log.warning(
                 "%s: cannot remove the data of a failed attempt: %s", known.id, _text(known.id, error)

@@ -81,9 +81,11 @@ class _Recovery:
             str, str
         ]()  # by volume: the source of the best way, if a command has taken it along instead
         self._tried = Counter[Advice]()
-        # A service runs on files of these that the operator has chosen, while another one waits.
+        # These have files that the operator has chosen, although a service of theirs does not run.
         self._kept = {
-            each for each in troubled if world.nodes_serving(each) and not world.has_old_files(each)
+            each
+            for each in troubled
+            if (world.nodes_serving(each) or world.is_sound(each)) and not world.has_old_files(each)
         }
         self._read, self._restored_on = set[str](), dict[str, str]()
         self.taken_along = set[str]()  # the volumes that went back to an old copy, as the advice had said

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from covey import errors, limits
 from covey.model.backup_schedules import NEVER
 from covey.model.data_waits import awaits_data
-from covey.model.objects import BackupSeries, BackupSettings, Binding, Cluster, Node, Service, Task
+from covey.model.objects import BackupSeries, BackupSettings, Binding, Cluster, Node, Service, Task, Volume
 from covey.model.specs import ServiceSpec, StoredFileSpec
 from covey.model.states import NodeState
 from covey.problems.facts import ProblemFacts
@@ -337,6 +337,14 @@ class CopiesWorld(StandbysWorld):
     def has_old_files(self, volume: str) -> bool:
         """Tell whether a service runs on a volume for which the user has yet to choose a copy."""
         return bool(self._old_disks(volume)) or volume in self.rows.lacking
+
+    def is_sound(self, volume: str) -> bool:
+        """Tell whether a name is bound to a volume on a node that is up, with all its writes."""
+        bound = (self.tables.get(Volume, e.volume_id) for e in self.tables.all(Binding) if e.name == volume)
+        homes = [each.home for each in bound if self.is_up(each.home) and not each.fault]
+        return any(
+            self.nodes[each].rows_of(volume) >= self.rows.expected[volume] != frozenset() for each in homes
+        )
 
     def _old_disks(self, volume: str) -> list[str]:
         return [each for each in self.nodes_serving(volume) if (each, volume) in self.rows.on_old_disks]
