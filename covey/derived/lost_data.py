@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from covey.model.backups import is_unconfirmed
 from covey.model.binding_owners import is_of_node, owning_slot, services_of
 from covey.model.chosen_backups import best_backup_ns
 from covey.model.objects import Advice, BackupSeries, Binding, Cluster, Node, Service, Task, Volume
@@ -23,12 +24,13 @@ from .bindings import bound_mounts, counts_as_written, slots_of, written_mounts
 class VolumeBackups(NamedTuple):
     """The `series` of some volumes, and the names of those that have one.
 
-    Of their newest backups, the oldest is from `at_ns`; 0 if none is known.
+    Of their newest backups, the oldest is from `at_ns`; 0 if none is known. The `unconfirmed` series may have one too.
     """
 
     volumes: tuple[str, ...] = ()
     series: tuple[str, ...] = ()
     at_ns: int = 0
+    unconfirmed: tuple[str, ...] = ()
 
 
 def is_member(spec: ServiceSpec) -> bool:
@@ -139,6 +141,7 @@ def backups_of(view: StoredObjects, volumes: Sequence[Volume]) -> VolumeBackups:
         tuple(each.name for each in volumes if each.id in newest),
         tuple(sorted(each.id for each in series)),
         min(filter(None, newest.values()), default=0),
+        tuple(sorted(each.id for each in series if is_unconfirmed(each))),
     )
 
 
@@ -186,6 +189,12 @@ def for_writer(view: StoredObjects, advice: Advice, volume: Volume) -> Advice:
     """Make an advice about the copies of a volume one of `covey restore`, if a slot has that volume."""
     slots = writing_slots(view, volume) if volume.id and not is_folder(volume.name) else ()
     return for_slot(view, advice, slots[0][0], str(slots[0][1])) if slots else advice
+
+
+def unconfirmed_restores(view: StoredObjects, volume: Volume) -> list[Advice]:
+    """List the restores of the series that may have a backup of a volume, although the store knows of none."""
+    names = backups_of(view, [volume]).unconfirmed
+    return [for_writer(view, Advice(AdviceKind.RESTORE_BACKUP, source=each), volume) for each in names]
 
 
 def recover_advice(view: StoredObjects, volume: Volume, service: str = "") -> Advice:

@@ -206,6 +206,11 @@ def command_argv(command: str) -> tuple[str, ...]:
     return tuple(command.split()) if _PLAIN_WORDS.fullmatch(command) else ("/bin/sh", "-c", command)
 
 
+def is_unconfirmed(series: BackupSeries) -> bool:
+    """Tell whether only the destination knows if a series has a backup. An attempt may leave one although it fails."""
+    return bool(series.attempts) and not series.good_id
+
+
 def series_by_copy(all_series: Iterable[BackupSeries], volumes: Iterable[Volume]) -> dict[str, BackupSeries]:
     """Map the id of each volume that has series to the one that tells how recently it was backed up.
 
@@ -213,7 +218,7 @@ def series_by_copy(all_series: Iterable[BackupSeries], volumes: Iterable[Volume]
     """
     by_id = defaultdict[str, list[BackupSeries]](list)
     for series in all_series:
-        is_replaced = series.skipped or (series.has_ended and series.is_partial)
+        is_replaced = series.skipped or (series.has_ended and (series.is_partial or not series.good_id))
         for id in () if is_replaced else series.source.lineages:
             by_id[id].append(series)
     return {each.id: _deciding_series(by_id[each.id]) for each in volumes if each.id in by_id}

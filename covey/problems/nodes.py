@@ -101,7 +101,8 @@ def _best_copy(facts: ProblemFacts, copies: Sequence[Volume], *, is_replaceable:
         return "a member, to be replaced"
     if not best:  # the state has only the last backups, and that of a recovered cluster may be older than all
         saved = backups_of(facts.view, copies)
-        if saved.at_ns or (saved.series and any(each.state is VolumeState.IN_DOUBT for each in copies)):
+        is_in_doubt = any(each.state is VolumeState.IN_DOUBT for each in copies)
+        if saved.at_ns or saved.unconfirmed or (saved.series and is_in_doubt):
             return "its backups are yet to be read"
         return "only files that were removed or replaced" if any(others) else "no known backup"
     copy = min(best, key=lambda each: each.latest_ns)

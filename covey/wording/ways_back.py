@@ -7,7 +7,14 @@ from collections.abc import Sequence
 
 from covey.derived.copy_advice import best_ways, newer_copies, survivors
 from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
-from covey.derived.lost_data import backups_of, folder_dump, for_writer, is_member, recover_advice
+from covey.derived.lost_data import (
+    backups_of,
+    folder_dump,
+    for_writer,
+    is_member,
+    recover_advice,
+    unconfirmed_restores,
+)
 from covey.model.backups import moment_text
 from covey.model.names import listed
 from covey.model.objects import Advice, Volume
@@ -61,7 +68,13 @@ def ways_among(known: KnownCopies, copies: Sequence[KnownCopy]) -> str:
 
 def ways_text(known: KnownCopies, volume: Volume) -> str:
     """Say how to get back the data of a volume that is lost or left behind; empty if there is no copy."""
-    return ways_among(known, survivors(known, volume))
+    return ways_among(known, survivors(known, volume)) or unconfirmed_text(known, volume)
+
+
+def unconfirmed_text(known: KnownCopies, volume: Volume) -> str:
+    """Say how to restore a backup of which only the destination can know; empty if there can be none."""
+    commands = [advice_command(e, known.node_names) for e in unconfirmed_restores(known.view, volume)]
+    return f"restore a backup, if one was made ({', or '.join(commands)})" if commands else ""
 
 
 def load_command(slot: str, backup_id: str, *, is_database: bool) -> str:

@@ -9,7 +9,14 @@ from covey import limits
 from covey.backups.selection import is_meant
 from covey.derived.known_copies import KnownCopies
 from covey.errors import NotFound
-from covey.model.backups import SeriesEntry, awaits_whole_backup, highest_stamp, is_later, last_good
+from covey.model.backups import (
+    SeriesEntry,
+    awaits_whole_backup,
+    highest_stamp,
+    is_later,
+    is_unconfirmed,
+    last_good,
+)
 from covey.model.objects import BackupSeries, Binding, ScheduleState, Volume
 from covey.model.volume_history import VolumeHistory
 from covey.wording.ways_back import ways_among
@@ -20,9 +27,10 @@ from .restore_target import is_bound, is_in_doubt
 
 
 def end_series(draft: Draft, series: BackupSeries) -> None:
-    """Keep only what the list of copies needs of a series that gets no new backups. Without a backup, that is nothing."""
+    """Keep only what the list of copies needs of a series that gets no new backups, if it may have any."""
     is_of_folder = series.node_id and series.source.lineage == series.node_id
-    if not (series.good_id and (series.source.volume or series.volumes or is_of_folder)):
+    may_have_backup = series.good_id or is_unconfirmed(series)
+    if not (may_have_backup and (series.source.volume or series.volumes or is_of_folder)):
         draft.delete(BackupSeries, series.id)
     elif not series.has_ended:
         idle = replace(series, schedule=ScheduleState(), owed_ns=0, ends_by_ns=0, failures=0, error="")

@@ -520,9 +520,12 @@ def record_removal(draft: Draft, name: str, left: Sequence[Backup]) -> None:
     """Record which backups of a series are `left` after a removal, the oldest first.
 
     If none is left, the series may have been removed from the catalog. It then loses its `address`, so that the next
-    attempt enters it again. A fork keeps only the series of a removed backup, so that this is no longer listed.
+    attempt enters it again; one that has ended is forgotten. A fork keeps only the series of a removed backup, so that
+    this is no longer listed.
     """
-    if (series := draft.get(BackupSeries, name)) is not None:
+    if (series := draft.get(BackupSeries, name)) is not None and series.has_ended and not left:
+        draft.delete(BackupSeries, name)
+    elif series is not None:
         newest = left[-1] if left else Backup()
         if series.damage is not None and series.damage.backup_id == series.good_id:
             series = replace(series, damage=replace(series.damage, backup_id=newest.id) if left else None)

@@ -33,6 +33,11 @@ def test_a_backup_whose_last_answer_was_lost_is_listed() -> None:
 
 
 @pytest.mark.campaign
+def test_a_backup_that_only_the_destination_knows_is_offered() -> None:
+    assert run_seeds(840898, 1, "copies") == []
+
+
+@pytest.mark.campaign
 def test_the_advice_for_a_lost_volume_leaves_one_that_is_back() -> None:
     assert run_seeds(840923, 1, "copies") == []
 

@@ -17,7 +17,7 @@ from covey.model.states import AdviceKind, NodeState, OperationKind
 from covey.model.volume_moves import PlannedMove
 from covey.model.volumes import is_folder
 from covey.wording.advice import advice_command
-from covey.wording.ways_back import ways_among
+from covey.wording.ways_back import unconfirmed_text, ways_among
 from manager.store.lookup import find_node, name_of_node
 from manager.store.view import BY_BOUND, BY_NODE, View
 from manager.volumes import records
@@ -122,7 +122,10 @@ def without_standby(view: View, sources: Sequence[Volume]) -> str:
             steps.append(ways)
         elif writers := " ".join(dict.fromkeys(services_needing(view, source))):
             empty = advice_command(Advice(AdviceKind.START_EMPTY, writers), names)
-            steps.append(f"give up volume {source.name}, which has no known backup ({empty})")
+            if restore := unconfirmed_text(known, source):
+                steps.append(f"{restore}, or else give up volume {source.name} ({empty})")
+            else:
+                steps.append(f"give up volume {source.name}, which has no known backup ({empty})")
     return ", and ".join(sorted(set(steps), reverse=True)) or "no other copy is known"  # restores come first
 
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from covey.derived.copy_advice import survivors
 from covey.derived.known_copies import KnownCopies
+from covey.derived.lost_data import recover_advice, unconfirmed_restores
 from covey.derived.waits import why_waiting
 from covey.model.objects import Advice, Service, Task, Volume
 from covey.model.states import AdviceKind, VolumeState
@@ -71,7 +72,7 @@ def hints_about(view: View, name: str) -> list[Hint]:
 
 
 def _other_advice(view: View, name: str) -> Iterator[Advice]:
-    """Yield what brings back no copy: an empty start, a move that joins a task's volumes, or a recovery that insists."""
+    """Yield what brings back no listed copy: an empty start, a move, a recovery that insists, or an unlisted backup."""
     waits = filter(None, (why_waiting(view, each) for each in view.all(Task) if each.desired_state.wants_up))
     for advice in (each for wait in waits for each in wait.advice):
         if advice.kind is AdviceKind.MOVE and advice.volume == name:
@@ -82,6 +83,9 @@ def _other_advice(view: View, name: str) -> Iterator[Advice]:
             yield Advice(AdviceKind.RECOVER, service.name, node_id=volume.home, force=True)
     for volume in (each for each in view.find(Volume, BY_VOLUME, name) if each.state is VolumeState.IN_DOUBT):
         yield Advice(AdviceKind.RECOVER, node_id=volume.home)  # only the destination knows all its backups
+    for volume in view.find(Volume, BY_VOLUME, name):
+        if restores := unconfirmed_restores(view, volume):
+            yield from (*restores, recover_advice(view, volume))
 
 
 def names_a_copy(text: str, hints: Sequence[Hint]) -> bool:

@@ -17,6 +17,7 @@ from covey.wording.backups import earlier_backup_notes, first_backup_notes, omis
 from covey.wording.known_copies import with_command
 from covey.wording.node_recovery import switch_warnings
 from manager.backups.known_series import as_listed, naming_other_copies
+from manager.backups.planner import record_removal
 from manager.control.volumes.users import Room
 from tests.support.planners.backup_clusters import POSTGRES
 from tests.support.planners.data_cluster import mount, with_mounts
@@ -356,6 +357,57 @@ def test_a_schedule_that_was_off_knows_its_last_backup_and_raises_no_alarm_meanw
     assert [(each.id, each.good_at_ns, each.owed_ns) for each in cluster.series()] == [
         (before.id, before.good_at_ns, 0)
     ]
+
+
+def leave_unconfirmed_backup(cluster: RenamingCluster, id: str, fate: str) -> str:
+    """Let the first attempt of a service make a backup of which the leader never hears. Returns its series."""
+    cluster.back_up(id)
+    (attempt,) = cluster.begun(60)
+    series = attempt.series
+    cluster.listed.append(
+        SeriesEntry(series.id, series.source, backups=(Backup("0123abcd", cluster.now_ns()),))
+    )
+    if fate == "interrupted":
+        cluster.running_attempts.clear()
+    else:
+        cluster.finish(attempt, "the storage does not answer")
+    if fate != "still scheduled":
+        cluster.update(id, lambda spec: replace(spec, backup=None))
+        cluster.run(1)
+        cluster.begun()
+        assert (cluster.series(), problems_of(cluster)) == ([], [])
+    return series.id
+
+
+@pytest.mark.parametrize("fate", ["failed", "interrupted", "still scheduled"])
+def test_a_recovery_takes_a_backup_of_which_the_leader_never_heard(
+    cluster: RenamingCluster, fate: str
+) -> None:
+    id = cluster.add("data", saved=False)
+    name = leave_unconfirmed_backup(cluster, id, fate)
+    cluster.only("a", "b", "c")
+    cluster.lose()
+    assert "restore a backup, if one was made (covey node recover c)" in cluster.waiting(id)[0].status.err
+    assert "data (its backups are yet to be read)" in str(problems_of(cluster))
+    (step,) = cluster.recover().steps
+    assert (step.backups, step.skipped) == ((f"{name}:0123abcd",), "")
+
+
+@pytest.mark.parametrize("fate", ["failed", "interrupted", "still scheduled"])
+def test_such_a_backup_is_offered_if_the_standby_is_lost_too(cluster: RenamingCluster, fate: str) -> None:
+    name = leave_unconfirmed_backup(cluster, cluster.covered("data"), fate)
+    cluster.lose()
+    cluster.equal_at.clear()
+    (switch,) = cluster.recover().switches
+    assert f"if one was made (covey restore data --from {name}), or else give up" in switch.skipped
+
+
+def test_an_ended_series_is_forgotten_once_it_is_known_to_be_empty(cluster: RenamingCluster) -> None:
+    name = leave_unconfirmed_backup(cluster, cluster.add("data", saved=False), "failed")
+    assert not series_by_copy(cluster.tables.all(BackupSeries), [cluster.location("c")])
+    assert cluster.tables.get(BackupSeries, name)
+    cluster.write(lambda draft: record_removal(draft, name, ()))
+    assert not cluster.tables.get(BackupSeries, name)
 
 
 def test_the_number_of_ended_series_has_a_bound(
