@@ -17,7 +17,7 @@ from covey.io.waiting import cancel_and_wait
 from covey.model.assignments import ReportedVolume, TaskReport, VolumeReport
 from covey.model.networks.tunnels import wrong_with
 from covey.model.nodes.conditions import bounded
-from covey.model.objects import ClusterVersion, NodeDescription
+from covey.model.objects import ClusterVersion, NodeDescription, VolumeMark
 from covey.model.services.autoscaling import UsageSample
 from covey.model.updates.error_limits import RouteAnswers
 from covey.model.volumes import is_volume_name
@@ -49,6 +49,8 @@ from manager.dispatcher.events import (
     TableVersionsApplied,
     VolumesReported,
 )
+
+_MARK_ID_CHARS_MAX = 128
 
 log = logging.getLogger(__name__)
 
@@ -204,18 +206,29 @@ def _volumes(message: assignments_pb2.VolumeReport, caller: Caller) -> VolumeRep
             raise PeerFault(
                 f"node {caller.node_id} reported {name[:300]!r}, which is not the name of a volume"
             )
+    if (trash := report.trash) is not None:
+        entries = tuple(replace(each, mark=_bounded_mark(each.mark)) for each in trash.entries)
+        report = replace(report, trash=replace(trash, entries=entries))
     return replace(report, volumes=tuple(map(_bounded_volume, report.volumes)))
 
 
+def _bounded_mark(mark: VolumeMark | None) -> VolumeMark | None:
+    """Cut an id that is longer than any volume's, and leave room for the generations and stamps after a mark's own."""
+    most = limits.reported_number_max
+    return mark and VolumeMark(
+        mark.id[:_MARK_ID_CHARS_MAX], min(mark.generation, most), min(mark.stamp, most)
+    )
+
+
 def _bounded_volume(volume: ReportedVolume) -> ReportedVolume:
-    """Make a volume small enough for a log entry, and leave room for the generations and stamps after its own."""
+    """Make a volume small enough for a log entry."""
     is_path = len(volume.copied_from.encode()) <= limits.copied_folder_bytes_max
-    mark, most = volume.mark, limits.reported_number_max
     return replace(
         volume,
         copied_from=volume.copied_from if is_path else "",
         stack=volume.stack if is_volume_name(volume.stack) else "",
-        mark=mark and replace(mark, generation=min(mark.generation, most), stamp=min(mark.stamp, most)),
+        mark=_bounded_mark(volume.mark),
+        source=_bounded_mark(volume.source),
     )
 
 

@@ -89,6 +89,7 @@ def test_the_largest_volumes_fit_into_a_log_entry() -> None:
         "copied_from": "/" + WIDE * 100_000,
         "stack": WIDE * 100_000,
         "mark": {"id": "x" * 100_000},
+        "source": {"id": "y" * 100_000},
     }
     assert cluster.send("a", AgentMessage(volume_report={"volumes": [volume]}))
     (copy,) = (each for each in cluster.tables.all(Volume) if each.name == "odd")
