@@ -1,6 +1,7 @@
 """The image `load/web`: `keepalive_server.py` with this machine's Python, as little of it as it needs."""
 
 import json
+import os
 import py_compile
 import subprocess
 import sys
@@ -60,8 +61,8 @@ def python_layer(imports: str) -> list[oci_layout.LayerEntry]:
     modules = sorted(set(map(Path, json.loads(asked.stdout))))  # some have two names
     binaries = [_PYTHON, *(each for each in modules if each.suffix == ".so")]
     listed = subprocess.run(["ldd", *map(str, binaries)], capture_output=True, text=True, check=True).stdout
-    libraries = {Path(word) for line in listed.splitlines() for word in line.split() if word.startswith("/")}
-    libraries = {each for each in libraries if not str(each).endswith(":")}
+    paths = (word for word in listed.split() if word.startswith("/") and not word.endswith(":"))
+    libraries = {Path(os.path.normpath(each)) for each in paths}  # libpython may be at bin/../lib
     files = [*((each, each.read_bytes()) for each in (*binaries, *libraries))]
     for module in modules:
         if module.suffix == ".py":

@@ -1,5 +1,6 @@
 """Commands of other packages keep their names, also those that Covey has given to new commands since."""
 
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -51,7 +52,7 @@ def test_what_covey_had_first_stays_its_own(capsys: pytest.CaptureFixture[str]) 
 
 
 def test_help_lists_each_name_once_with_the_command_that_runs(capsys: pytest.CaptureFixture[str]) -> None:
-    rows = [line.split(None, 1) for line in printed("--help", capsys).splitlines() if line.strip()]
+    rows = [re.split(r"\s{2,}", line.strip(), maxsplit=1) for line in printed("--help", capsys).splitlines()]
     for name in NAMES[:-2]:
         assert [row[1] for row in rows if row[0] == name] == ["A guest's help."]
     assert [row[1] for row in rows if row[0] == "service"] == ["Create, update, scale and inspect services."]
