@@ -58,9 +58,7 @@ def test_a_single_server_s_later_backups_are_kept_and_named(tmp_path: Path) -> N
         (problem,) = problems(dev)
         assert problem["kind"] == "backup-newer"
 
-        dev.covey("service", "stop", "app")
-        dev.covey(*problem["remedy"].partition("run: covey ")[2].partition(";")[0].split())
-        dev.covey("service", "start", "app")
+        dev.covey(*problem["remedy"].partition("back: covey ")[2].partition(";")[0].split(), timeout_s=300)
         assert (dev.covey("exec", "app", "cat", "/data/rows").split(), problems(dev)) == (
             ["first", "later"],
             [],

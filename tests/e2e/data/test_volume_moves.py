@@ -70,12 +70,12 @@ def test_a_move_is_undone_from_the_trash_and_a_removal_takes_only_the_old_copy(d
     for node, rows in (("w1", "first"), ("w2", "second")):
         assert f"on {node} is now the active copy" in dev.covey("volume", "use", "moving", "--node", node)
         assert (list(dev.spread("db")), (files(dev, node) / "rows").read_text()) == ([node], rows)
-    dev.until("the retirement", lambda: not files(dev, "w1").exists())
-    dev.covey("volume", "rm", "--node", "w1", "moving")
-    assert (counting(dev), list(dev.spread("db"))) == (["w2"], ["w2"])
     for node in ("w1", "w2"):  # no move waits for a person to remove an old copy
         dev.covey("volume", "move", "moving", "--to", node)
         assert (list(dev.spread("db")), (files(dev, node) / "rows").read_text()) == ([node], "second")
+    dev.until("the retirement", lambda: not files(dev, "w1").exists())
+    dev.covey("volume", "rm", "--node", "w1", "moving")
+    assert (counting(dev), list(dev.spread("db"))) == (["w2"], ["w2"])
 
 
 def test_the_plan_of_a_drain_shows_the_move_that_then_happens(dev: DevCluster) -> None:
