@@ -60,6 +60,13 @@ class Run:
             each for each in entries if each.note.unwritten and self.in_entry[each.number] & self.written
         ]
 
+    async def remove_copied(self, volumes: StoredVolumes) -> None:
+        """A pinned entry is copied into another volume, and stays. Remove it then, so that each file exists once."""
+        for entry in await volumes._trash.list():
+            files = self.in_entry.get(entry.number, set()) & self.written
+            if entry.note.stays and files and any(files <= self.live(name) for name in ("data", "other")):
+                assert await volumes._trash.remove(entry)
+
     def evicted(self, entry: TrashedFiles, reason: str) -> None:
         assert self.is_full, reason
         self.counts["evictions"] += 1
@@ -113,6 +120,7 @@ class Run:
         while True:
             async with agent_volumes(self.top) as volumes:
                 volumes._trash.on_evicted = self.evicted
+                await self.remove_copied(volumes)
                 self.check()
                 assert await volumes.faults(["data", "other"]) == {}
                 for number, step in steps:
@@ -125,6 +133,7 @@ class Run:
                         if not (self.is_full and "No space left" in str(error)):
                             raise
                         self.counts["no space"] += 1
+                    await self.remove_copied(volumes)
                     self.check()
                 else:
                     return
