@@ -251,7 +251,9 @@ class _Source:
             self._sending = None
             self.failure = error if isinstance(error, Exception) else None
             call.cancel()  # or the server would wait for the rest
-            if self.failure is None:
+            # A cancelled task keeps its error, and from Python 3.14 on the frames of `asyncio.wait` in that error keep
+            # the task. That cycle would hold the call's socket open until garbage is collected.
+            if not isinstance(error, Exception | asyncio.CancelledError):
                 raise
         finally:
             self._sending = None

@@ -59,6 +59,7 @@ def test_commands_leave_no_file_open(dev: DevCluster, tmp_path: Path) -> None:
     dev.create("box", *ON_W1, "--stop-signal=KILL", "--log-opt=max-size=20m", dev.tools, "sh", "-c", BOX)
     dev.until("its port", lambda: ":7777" in dev.covey("exec", "box", "netstat", "-ltn"))
     task = dev.running("box")[0].id
+    dev.covey("stats", "--since=1m")  # an agent opens the file of its history when it first needs it
     before = counted(dev)
     assert {module for module, _ in before} == {module for _, module in PROCESSES}
 
