@@ -6,7 +6,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from covey.model.backups import is_unconfirmed
 from covey.model.binding_owners import is_of_node, owning_slot, services_of
 from covey.model.chosen_backups import best_backup_ns
 from covey.model.objects import Advice, BackupSeries, Binding, Cluster, Node, Service, Task, Volume
@@ -116,6 +115,11 @@ def is_lost_node(view: StoredObjects, node_id: str) -> bool:
     """Tell whether a node is down or removed."""
     node = view.get(Node, node_id)
     return node is None or node.status.state is NodeState.DOWN
+
+
+def is_unconfirmed(series: BackupSeries) -> bool:
+    """Tell whether only the destination knows if a series has a backup. An attempt may leave one although it fails."""
+    return bool(series.attempts) and not series.good_id
 
 
 def backups_of(view: StoredObjects, volumes: Sequence[Volume]) -> VolumeBackups:

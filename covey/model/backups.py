@@ -206,11 +206,6 @@ def command_argv(command: str) -> tuple[str, ...]:
     return tuple(command.split()) if _PLAIN_WORDS.fullmatch(command) else ("/bin/sh", "-c", command)
 
 
-def is_unconfirmed(series: BackupSeries) -> bool:
-    """Tell whether only the destination knows if a series has a backup. An attempt may leave one although it fails."""
-    return bool(series.attempts) and not series.good_id
-
-
 def series_by_copy(all_series: Iterable[BackupSeries], volumes: Iterable[Volume]) -> dict[str, BackupSeries]:
     """Map the id of each volume that has series to the one that tells how recently it was backed up.
 

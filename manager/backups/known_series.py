@@ -8,15 +8,9 @@ from msgspec.structs import replace
 from covey import limits
 from covey.backups.selection import is_meant
 from covey.derived.known_copies import KnownCopies
+from covey.derived.lost_data import is_unconfirmed
 from covey.errors import NotFound
-from covey.model.backups import (
-    SeriesEntry,
-    awaits_whole_backup,
-    highest_stamp,
-    is_later,
-    is_unconfirmed,
-    last_good,
-)
+from covey.model.backups import SeriesEntry, awaits_whole_backup, highest_stamp, is_later, last_good
 from covey.model.objects import BackupSeries, Binding, ScheduleState, Volume
 from covey.model.volume_history import VolumeHistory
 from covey.wording.ways_back import ways_among
