@@ -6,7 +6,6 @@ Each call brings the credentials for its repository. The agent does not keep the
 # shell: runs restic, and commands in containers
 
 import asyncio
-import tarfile
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, asynccontextmanager
@@ -17,6 +16,7 @@ from agent.tasks.lifecycle import ContainerPhase
 from agent.volumes.io.saved_files import restore_files, save_files
 from agent.volumes.node_volumes import StageFiller, marks_in
 from covey import limits
+from covey.archives.empty import empty_archive
 from covey.backups.destination import Repository
 from covey.backups.io.restic import Restic
 from covey.errors import Corrupt, FailedPrecondition, Unavailable
@@ -267,7 +267,4 @@ async def _is_tree(request: LoadBackup) -> bool:
 
 
 async def _empty_archive() -> AsyncGenerator[bytes, None]:
-    """Yield the archive of a volume as it is when it has just been created."""
-    top = tarfile.TarInfo(".")
-    top.type, top.mode = tarfile.DIRTYPE, 0o755
-    yield top.tobuf() + bytes(2 * tarfile.BLOCKSIZE)
+    yield empty_archive()

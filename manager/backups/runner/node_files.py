@@ -3,11 +3,11 @@
 # shell: calls nodes, and waits for tasks
 
 import asyncio
-import tarfile
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Collection
 from contextlib import aclosing
 
 from covey import limits
+from covey.archives.empty import empty_archive
 from covey.backups.io.catalog import Catalog
 from covey.backups.selection import ChosenBackup
 from covey.errors import NotFound, Unavailable
@@ -71,11 +71,9 @@ class NodeFiles:
 
     async def empty(self, node_id: str, name: str, *, keep: bool) -> None:
         """Delete the files of a volume, or with `keep` set them aside."""
-        top = tarfile.TarInfo(".")
-        top.type, top.mode = tarfile.DIRTYPE, 0o755
 
         async def archive() -> AsyncIterator[bytes]:
-            yield top.tobuf() + bytes(2 * tarfile.BLOCKSIZE)
+            yield empty_archive()
 
         await self._receive(node_id, volumes_pb2.RestoreVolume(name=name, no_keep=not keep), archive())
 
