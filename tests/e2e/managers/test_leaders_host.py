@@ -78,7 +78,7 @@ def test_only_the_leaders_host_is_down_after_its_power_cut(dev: SeveralManagers)
         nodes.power_loss(dev.paths, leader)
         dev.until(
             f"{leader} to be down", lambda other=other, rest=rest: queries.ready(dev.paths, other) == rest
-        )  # type: ignore[misc]
+        )
         print(f"\npower cut: down after {time.monotonic() - began_s:.1f} s, load {os.getloadavg()[0]:.0f}")
         assert not any(node.status.keeps_tasks for node in dev.call(lambda client: client.nodes()))
         _recover(dev)
