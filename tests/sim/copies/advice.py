@@ -13,11 +13,11 @@ from msgspec.structs import replace
 from covey import errors
 from covey.derived.recovery_plan import RecoveryPlan
 from covey.model.node_names import NodeNames
-from covey.model.objects import Advice, BackupSeries
+from covey.model.objects import Advice, BackupSeries, Node
 from covey.model.states import AdviceKind
 from covey.wording.advice import advice_command, advice_steps
 from covey.wording.node_recovery import plan_text, switch_warnings
-from tests.sim.copies import commands
+from tests.sim.copies import commands, restores
 from tests.sim.copies.texts import (
     UNLISTED,
     Hint,
@@ -196,13 +196,16 @@ class _Recovery:
 
     async def _take(self, way: _Way) -> None:
         world, name, advice = self._world, way.volume, way.hint.advice
-        world.trace(f"$ {way.hint.command}")
+        command = advice_command(advice, NodeNames(world.tables.all(Node)))
+        world.trace(f"$ {command}")
         self._tried[advice] += 1
         is_same_copy = advice.kind is AdviceKind.MOVE or self._completes_restore(way)
         entries = (e for disk in world.nodes.values() for e in disk.trash if e.id in advice.source.split())
         names = {name, *(each.name for each in entries)}
         try:
-            if way.plan:
+            if command.startswith("covey restore "):
+                await restores.restore(world, command)
+            elif way.plan:
                 await commands.carry_out(world, way.plan)
             else:
                 await self._run(name, advice)
@@ -251,7 +254,7 @@ async def _execute(world: "CopiesWorld", step: Advice) -> None:
         case AdviceKind.USE:
             await commands.use(world, step.volume, step.node_id, step.source)
         case AdviceKind.RESTORE_BACKUP:
-            await commands.restore_backups(world, [step.source], step.node_id, force=step.force)
+            await restores.restore_backups(world, [step.source], step.node_id, force=step.force)
         case AdviceKind.START_EMPTY:
             await commands.start_without_data(world, step.service, step.slot)
             world.seen["empty start"] += 1

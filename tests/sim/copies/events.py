@@ -15,7 +15,7 @@ from manager.store.lookup import find_service, get_cluster
 from manager.store.view import BY_NAME
 from manager.volumes.records import at_place
 from tests.sim.agent import Agent
-from tests.sim.copies import commands, services
+from tests.sim.copies import commands, restores, services
 from tests.sim.copies.advice import follow_advice
 from tests.sim.copies.writes import HOUR_MS
 from tests.sim.standbys import commands as standby_commands
@@ -276,6 +276,7 @@ async def remove_volumes(world: "CopiesWorld") -> bool:
         for name in [each for each in disk.volumes if world.is_up(node) and not disk.in_use(each)]:
             world.trace(f"$ volume rm --node {node} {name}")
             world.rows.released |= disk.volumes[name].rows
+            world.rows.turned_down |= {each for each in world.rows.copies(name) if each.kind == "trash entry"}
             world.rows.go_on_from(name, frozenset())
             disk.remove_volume(name)
             world.seen["removed volume"] += 1
@@ -296,7 +297,7 @@ async def restore_backup(world: "CopiesWorld") -> bool:
     world.is_recovering = True
     try:
         await commands.stop(world, users)
-        await commands.restore_backups(world, [f"{name}:{backup.id}"], force=True)
+        await restores.restore_backups(world, [f"{name}:{backup.id}"], force=True)
         world.rows.go_on_from(volume, backup.rows)
     finally:
         world.is_recovering = False

@@ -3,7 +3,10 @@
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
+from covey.errors import NotFound
+from covey.v1 import objects_pb2, volumes_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
+from covey.wire.codec import to_message
 from manager.backups.sources import BackupItem
 from tests.fakes.fake_standbys import FakeStandbys
 from tests.fakes.fake_volume_disk import Rows, TrashEntry
@@ -35,6 +38,17 @@ class Disk(FakeStandbys):
         yield from (Copy(name, "volume", self.node, each.rows) for name, each in self.volumes.items())
         yield from (Copy(name, "standby", self.node, self.standby_rows(name)) for name in self.standbys)
         yield from (Copy(each.name, "trash entry", self.node, each.rows) for each in self.trash)
+
+    def described(self, name: str) -> volumes_pb2.Volume:
+        if (found := self.directory(name)) is None:
+            raise NotFound(f"there is no volume {name} on this node")
+        mark = to_message(found.mark, objects_pb2.VolumeMark)
+        return volumes_pb2.Volume(name=name, created_ns=found.created_ns, mark=mark)
+
+    def drop(self, entry: TrashEntry) -> None:
+        if entry in self.trash:
+            self.trash.remove(entry)
+        self.on_change()
 
     def answer(self, request: NodeCallRequest) -> NodeCallResponse:
         before, response = list(self.copies()), super().answer(request)

@@ -9,7 +9,6 @@
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from functools import partial
-from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -31,7 +30,7 @@ from tests.fakes.fake_volume_disk import DiskImage, Rows, TrashEntry
 from tests.sim.agent import Agent
 from tests.sim.checkers import InvariantViolation, check_valid
 from tests.sim.containers import RunningContainer
-from tests.sim.copies import commands, events, services
+from tests.sim.copies import commands, events, restores, services
 from tests.sim.copies.storage import Backups, Copy, Disk
 from tests.sim.copies.texts import hints_about, mentions, names_a_copy
 from tests.sim.copies.writes import Retentions, WriteChecker
@@ -48,18 +47,6 @@ _RESTART_MS = 8_000
 _QUIET_MS = 1_500
 _REST_MS = 4_000
 _LIMITS = LIMITS | {"mass_silence_hold_ms": 5_000, "mass_silence_return_ms": 2_000}
-
-
-class _Poll:
-    """`covey.io.waiting.Poll` on virtual time."""
-
-    def __init__(self, world: "CopiesWorld", period_s: float, timeout_s: float) -> None:
-        self._clock, self._period_ms = world.clock, period_s * 1000
-        self._until_ms = world.clock.now_ms + min(timeout_s * 1000, _WAIT_MS)
-
-    async def again(self) -> bool:
-        await sleep(self._clock, self._period_ms)
-        return self._clock.now_ms < self._until_ms
 
 
 class CopiesWorld(StandbysWorld):
@@ -93,6 +80,9 @@ class CopiesWorld(StandbysWorld):
                 self.rows.released |= entry.rows - self.rows.discarded.pop((node, entry.name), entry.rows)
             if (node, entry.name) in self.rows.on_old_disks and not entry.cause.endswith("standby"):
                 self.rows.turned_down.add(Copy(entry.name, "trash entry", node, entry.rows))
+                del self.rows.old_directories[
+                    node, entry.name
+                ]  # a standby may bring the same files there again
 
         disk = super().new_disk(node)
         disk.node, disk.on_deleted = node, lambda copy, how: self.rows.on_deleted(copy, how)
@@ -102,12 +92,13 @@ class CopiesWorld(StandbysWorld):
     # --- the phases of a run ---
 
     def _run(self) -> None:
-        with pytest.MonkeyPatch.context() as patch, self.destination.on_virtual_time():
+        with (
+            pytest.MonkeyPatch.context() as patch,
+            self.destination.on_virtual_time(),
+            restores.on_virtual_time(self),
+        ):
             for name, value in _LIMITS.items():
                 patch.setattr(limits, name, value)
-            patch.setattr("manager.backups.runner.restorer.Poll", partial(_Poll, self))
-            clock = SimpleNamespace(time_ns=lambda: self.leading.now_ns())
-            patch.setattr("manager.backups.runner.restorer.time", clock)
             self.clock.run(2_000)
             self._bootstrap()
             self.clock.run(3_000)

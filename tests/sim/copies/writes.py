@@ -11,11 +11,12 @@ A write is *expected* from the moment when the slot makes it on all its earlier 
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from covey import limits
-from covey.model.objects import Volume
+from covey.model.objects import Binding, Volume
 from covey.model.specs import Retention
 from covey.model.states import VolumeFault, VolumeState
 from manager.dispatcher import liveness
@@ -48,7 +49,9 @@ class WriteChecker:
         self.lacking: dict[str, str] = {}  # by volume: the start that has to be reported
         self.old_disk_ms: dict[str, float] = {}  # by volume: when it got older files, until it goes on
         self.returned_pins = set[str]()  # "Pins" in the manual: those that an old disk has brought back
-        self.turned_down = set[Copy]()  # the files of old disks that the user has replaced by other ones
+        self.turned_down = set[
+            Copy
+        ]()  # the files of old disks that the user has replaced, and of removed volumes
         # By node and volume, until they are in the trash: sound files for which the user has chosen these others.
         self.discarded: dict[tuple[str, str], Rows] = {}
         self.lost_ms = 0.0  # when the files of a disk were last destroyed
@@ -115,6 +118,24 @@ class WriteChecker:
     def note_resumed(self, name: str, from_ms: float) -> None:
         """A volume goes on from files of that moment. "Pins" in the manual: only clearly newer ones end a pin."""
         self._resumed_ms[name].append((self.world.clock.now_ms, from_ms))
+
+    @contextmanager
+    def choosing(self) -> Iterator[None]:
+        """In this block, the user may choose other files for a name. Sound ones that it no longer means are discarded."""
+        world, before = self.world, self._bound()
+        yield
+        after = self._bound()
+        for (node, name), volume in before.items():
+            if (node, name) not in after and world.is_up(node) and not volume.fault:
+                chosen = (world.nodes[home].rows_of(name) for home, each in after if each == name)
+                self.discarded[node, name] = next(chosen, frozenset())
+        for place, volume in after.items():
+            if not volume.fault and (place not in before or before[place].fault):
+                self.old_directories.pop(place, None)
+
+    def _bound(self) -> dict[tuple[str, str], Volume]:
+        view = self.world.leading.view
+        return {(e.home, e.name): e for e in (view.get(Volume, each.volume_id) for each in view.all(Binding))}
 
     # --- a, d: deletions ---
 
@@ -237,6 +258,8 @@ class WriteChecker:
     def unnamed_writes(self) -> Iterable[str]:
         """Name the entries with writes that their service lacks, if no problem says that it lacks any."""
         for node, each in self._kept():
+            if Copy(each.name, "trash entry", node, each.rows) in self.turned_down:
+                continue  # "Which copy is the best" in the manual: replaced files raise no alarm
             if lacking := (each.rows & self._counted) - self.released - self.world.served_rows(each.name):
                 about = (text for text in self.world.problems() if self.world.is_about(text, each.name))
                 if not any("writes that it lacks" in text or "without its data" in text for text in about):
