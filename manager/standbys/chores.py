@@ -16,7 +16,7 @@ from covey.model.cluster_images import image_reference
 from covey.model.objects import Node, SpareCopy, Volume
 from covey.model.specs import ContainerSpec
 from covey.model.standbys import is_complete, standby_node
-from covey.model.states import VolumeFault
+from covey.model.states import VolumeFault, VolumeState
 from covey.statemachine.backoff import doubled
 from covey.v1 import specs_pb2
 from covey.v1.images_pb2 import PullImage
@@ -27,7 +27,7 @@ from manager.standbys.progress import RETRY_MS, RETRY_MS_MAX, pair_of
 from manager.standbys.sets import StandbySet, is_ready, node_fault
 from manager.store.draft import Draft
 from manager.store.lookup import name_of_node
-from manager.store.view import View
+from manager.store.view import BY_STATE, View
 from manager.volumes import spares
 from manager.volumes.standby_records import with_standbys
 from manager.volumes.upgrade import is_migrated
@@ -355,6 +355,7 @@ def _expected_names(view: View) -> dict[str, Sequence[str]]:
     """Name, for each node, the volumes of which it is the source, or has the standby or a former one.
 
     A source that has gone back in time does not count: its old disk may have a standby that is newer than its volume.
+    One that has lost its volume by a switch counts until it has retired that: its last snapshot shows what is unsent.
     """
     found = dict[str, Sequence[str]]()
     for each in with_standbys(view):
@@ -362,4 +363,7 @@ def _expected_names(view: View) -> dict[str, Sequence[str]]:
             found[id] = [*found.get(id, ()), each.name]
     for former in spares.former_standbys(view):
         found[former.node_id] = [*found.get(former.node_id, ()), former.name]
+    for old in view.find(Volume, BY_STATE, VolumeState.OLD):
+        if old.retirement is not None and old.retirement.unsent_since_ns:
+            found[old.home] = [*found.get(old.home, ()), old.name]
     return found

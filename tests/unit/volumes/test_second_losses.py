@@ -85,3 +85,19 @@ def test_a_pin_follows_from_the_present_state_and_not_from_what_was_known_at_the
     cluster.keep(8)
     assert (cluster.entry().rows, cluster.entry().is_pinned) == ({"first"}, True)
     assert any(cluster.entry().id in each.text for each in problems_of(cluster))
+
+
+def test_a_returning_node_keeps_its_snapshot_until_it_has_retired_the_volume() -> None:
+    cluster = TrashCluster()
+    cluster.turn("c", NodeState.DOWN)
+    cluster.nodes["c"].in_use = lambda name: True  # its task has yet to stop
+    move = cluster.begin_planned(cluster.recovery().switches[0].move)
+    cluster.run(1)
+    cluster.copy(move)
+    assert cluster.end(move)
+    cluster.keep(12)
+    cluster.turn("c", NodeState.READY)
+    cluster.nodes["c"].in_use = lambda name: False
+    cluster.keep(4)
+    assert [each.rows for each in cluster.nodes["c"].trash] == [{"first"}]
+    assert (cluster.nodes["c"].snapshots, "writes that it lacks" in str(problems_of(cluster))) == ({}, False)
