@@ -315,7 +315,8 @@ class _Chooser:
     def _succeeding(self, chosen: Volume, formers: Sequence[Volume], replaced: Collection[str]) -> Volume:
         """Return the chosen volume with the history of those whose bindings it gets."""
         files = chosen.files
-        if files is not None and not chosen.is_marked:  # its directory keeps that generation under the new id
+        # A directory with another id keeps that generation. One with none may have been marked unreported, with its own.
+        if files is not None and chosen.origin and not chosen.is_marked:
             chosen = replace(chosen, generation=max(chosen.generation, files.generation))
         left = {e.id: e for e in formers if e.id != chosen.id and (e.is_written or e.forks)}
         for former in left.values() or ([Volume()] if files else []):

@@ -4,10 +4,13 @@ import pytest
 from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
+from covey.model.assignments import ReportedVolume, VolumeReport
 from covey.model.objects import Service, VolumeMark
 from covey.model.specs import Mount
 from covey.model.states import Availability, MountKind, NodeState, TaskState, VolumeFault, VolumeState
+from covey.model.volume_marks import mark_of
 from manager.control.volumes.choices import InTrash, use_files
+from manager.volumes.reports import write_report
 from tests.support.planners.backup_clusters import backup_of, restore
 from tests.support.planners.data_cluster import mount, with_mounts
 from tests.support.planners.moving_cluster import MovingCluster
@@ -248,6 +251,21 @@ def test_older_or_copied_files_are_accepted_in_place_as_another_volume(has_id: b
     (task,) = cluster.running(id)
     assert (task.volume_ids, trash(cluster, "c")) == ((cluster.disks["c"]["data"].mark.id,), [])
     assert (lost.id in task.volume_ids, [e.service for e in cluster.binding().users]) == (False, ["db"])
+
+
+def test_a_restored_standby_that_its_node_has_just_marked_has_not_gone_back() -> None:
+    cluster = MovingCluster()
+    id = cluster.deploy_on_c()
+    source = VolumeMark(cluster.location("c").id, 1, 5)
+    cluster.set_node("c", NodeState.DOWN)
+    found = ReportedVolume("data", used=True, is_written=True, mark=VolumeMark(), source=source)
+    cluster.write(lambda draft: write_report(draft, "a", VolumeReport((found,))))
+    cluster.disks["a"]["data"] = replace(
+        found, mark=mark_of(cluster.location("a"))
+    )  # its report is under way
+    cluster.write(lambda d: use_files(d, "data", "a", 0, directories=[cluster.disks["a"]["data"]]))
+    cluster.run(6)
+    assert (cluster.location("a").fault, cluster.where(id)) == (VolumeFault.NONE, ["a"])
 
 
 def test_a_directory_that_has_vanished_cannot_be_chosen() -> None:
