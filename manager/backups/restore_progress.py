@@ -242,6 +242,18 @@ def set_awaits_dump(draft: Draft, plan: RestorePlan, awaits: bool) -> bool:
     return others != service.unloaded
 
 
+def open_slot(draft: Draft, service_id: str, place: str) -> None:
+    """End a slot's wait for a dump. What its volumes have is its data now, so they get standbys and backups again."""
+    if (service := draft.get(Service, service_id)) is None or place not in service.unloaded:
+        return
+    for volume in target_at(draft, service.name, service, place).slot.volumes:
+        records.amend(draft, replace(volume, awaits_dump=False))
+    unloaded, unchecked = (
+        tuple(e for e in some if e != place) for some in (service.unloaded, service.unchecked)
+    )
+    draft.put(replace(service, unloaded=unloaded, unchecked=unchecked))
+
+
 def note_loaded(draft: Draft, plan: RestorePlan) -> None:
     """Note that the dump has been loaded."""
     set_awaits_dump(draft, plan, False)

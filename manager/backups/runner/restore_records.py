@@ -24,6 +24,7 @@ from covey.model.objects import (
 )
 from covey.model.states import OperationKind, VolumeState
 from covey.model.volume_states import has_directory
+from manager.backups.restore_progress import open_slot
 from manager.backups.restore_target import is_bound
 from manager.control.services.changes import start_service, stop_service
 from manager.store.draft import Draft
@@ -85,15 +86,6 @@ def end_record(draft: Draft, id: str, outcome: str = "") -> None:
     start_after(draft, [id])
     if record.was_stopped and not (outcome or service.one_off or service.pending_delete):
         start_service(draft, service.id)
-
-
-def open_slot(draft: Draft, service_id: str, place: str) -> None:
-    """End a slot's wait for a dump."""
-    if (service := draft.get(Service, service_id)) is not None:
-        unloaded, unchecked = (
-            tuple(e for e in some if e != place) for some in (service.unloaded, service.unchecked)
-        )
-        draft.put(replace(service, unloaded=unloaded, unchecked=unchecked))
 
 
 def retire_unused(draft: Draft, node_id: str, name: str, *, is_pinned: bool) -> None:

@@ -42,7 +42,7 @@ from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.trash_pb2 import ListTrash, RestoreTrash
 from covey.wording.advice import undo_command
 from manager.backups.restore_plan import RestoredVolume
-from manager.backups.restore_progress import failed_loads
+from manager.backups.restore_progress import failed_loads, open_slot
 from manager.control.volumes.choices import InTrash
 from manager.control.volumes.moves import begin_move, end_move, renew_move, what_waits
 from manager.data_check.check import check_change
@@ -57,7 +57,7 @@ from .destination_access import DestinationAccess
 from .left_behind import is_retiring, left_volumes, ways_to_undo
 from .load_lease import loading_dump
 from .node_files import POLL_S, NodeFiles, load_request
-from .restore_records import amend_record, end_record, open_slot, record_of, retire_unused
+from .restore_records import amend_record, end_record, record_of, retire_unused
 from .restore_undo import wait_for_report
 from .restorer import RETIRE_WAIT_S, SET_ASIDE, Restorer, StatementsFailed
 from .service_restore_plan import CopyFiles, Part, SwitchPart, UsePart, WritePart, use_copies

@@ -12,6 +12,7 @@ from covey.model.names import listed
 from covey.model.objects import Node, Revision, Service, Task
 from covey.model.states import TaskState
 from covey.wording.waits import missing_data
+from manager.backups.restore_progress import open_slot
 from manager.control.services.changes import get_service, start_service
 from manager.orchestrator.slots import age_key
 from manager.scheduler.feasibility import fits_once_stopped
@@ -42,12 +43,10 @@ def start_empty(draft: Draft, service_id: str, slot: int | None = None, now_ns: 
     ]
     found = _would_wait(draft, service, tasks) if service.stopped else _waiting(draft, service, tasks)
     released = [_release(draft, *each, now_ns) for each in list(found) if each[2].cause not in ENDS_BY_ITSELF]
-    unloaded = tuple(each for each in service.unloaded if slot is not None and each != str(slot))
-    if unloaded != service.unloaded:
-        # Loading a dump into these slots has failed. The user accepts the data that they have, so they serve again.
-        unchecked = tuple(each for each in service.unchecked if each in unloaded)
-        draft.put(replace(get_service(draft, service.id), unloaded=unloaded, unchecked=unchecked))
-    elif not (released or was_restoring):
+    unloaded = [each for each in service.unloaded if slot is None or each == str(slot)]
+    for place in unloaded:  # loading a dump has failed, and the user accepts what there is
+        open_slot(draft, service.id, place)
+    if not (released or was_restoring or unloaded):
         raise FailedPrecondition(_nothing_waits(service, slot, has_tasks=bool(tasks)))
     if service.stopped:
         start_service(draft, service.id)
