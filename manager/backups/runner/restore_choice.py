@@ -174,13 +174,16 @@ class RestoreChoice:
             return ""
         return refusal
 
-    def _left_behind(self, slot: SlotData) -> LeftBehind:
+    def _left_behind(self) -> LeftBehind:
+        """Compare the choice with all else. The receiver of backups may have only some volumes of the named slot."""
+        names = {each.volume for each in self._copies}
+        slot = next(e for e in (self.receiver, *self._slots) if names.issubset(e.volumes))
         backups = () if self._query.into else self._backups  # they are no copies of this slot's data
         return LeftBehind(self._view, self._known, slot, self._copies, backups)
 
     def _removed_later(self, slot: SlotData) -> str:
         """Refuse to pass over the last files of a removed volume. Only the user knows whether they are good."""
-        left = self._left_behind(slot)
+        left = self._left_behind()
         if not (removed := left.removed_later()):
             return ""
         older = f"covey restore {slot.target.shown} --from {BACKUP}"
@@ -275,7 +278,7 @@ class RestoreChoice:
             risks = eviction_risks(self._view, left_volumes(self._view, receiver, planner.parts[0].node.id))
             accepted += check_change(Draft(self._view), accepted=accepts_risk, code=risk_code, others=risks)
         self.parts, self.warnings = planner.parts, [*self.warnings, *accepted, *planner.warnings]
-        self.warnings += self._left_behind(self.receiver).warnings()
+        self.warnings += self._left_behind().warnings()
 
     def _plan_backups(self, planner: PartPlanner) -> None:
         view, query, chosen = self._view, self._query, self._backups
@@ -333,7 +336,7 @@ class RestoreChoice:
         stop = sorted(users | running_on(view, left))
         steps = [f"stop {listed(stop)}"] if stop else []
         steps += (step for part in self.parts for step in self._steps(part, now_ns))
-        steps += self._left_behind(slot).steps(self._equal_at)
+        steps += self._left_behind().steps(self._equal_at)
         names = {e.name for part in self.parts if isinstance(part, WritePart) for e in part.plan.volumes}
         had = (e.name for e in slot.bound if e.is_written and (e in left or e.name in names))
         if kept := [name for name in had if name not in (*slot.lacks, *self.unkept)]:

@@ -152,12 +152,12 @@ class RestoringCluster(LosingCluster):
             self.node_disks.write_to(each.home, each.name)
         self.settle()
 
-    def save(self) -> None:
+    def save(self, name: str = "db") -> None:
         """Make one round of backups."""
         for _ in range(4):
             self.saved()
         known, self.listed = {each.name: each.backups for each in self.listed}, []
-        spec = self.revision(find_service(self.tables, "db").id).spec
+        spec = self.revision(find_service(self.tables, name).id).spec
         for each in self.series():
             self._numbers["backups"] += 1
             id, marks = f"{self._numbers['backups']:08x}", each.source.lineages

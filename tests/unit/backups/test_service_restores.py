@@ -10,6 +10,7 @@ from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, Unavai
 from covey.model.objects import Service, SpareCopy, Task, Volume
 from covey.model.specs import Mount
 from covey.model.states import MountKind, VolumeState
+from manager.standbys.sets import data_fault
 from manager.store.lookup import find_service
 from tests.support.planners.backup_clusters import POSTGRES, backup_of, restore
 from tests.support.planners.data_cluster import mount
@@ -240,6 +241,30 @@ async def test_after_single_failed_statements_the_user_chooses() -> None:
     assert f"earlier files: `covey restore db --from {back}`" in str(raised.value)
     await cluster.command("db", back)
     assert cluster.serving() == ("c", "new rows")
+
+
+async def test_the_accepted_rest_of_a_dump_gets_standbys_and_backups_again() -> None:
+    cluster = dumped()
+    cluster.failed_statements = 2
+    with pytest.raises(FailedPrecondition, match="2 statements of the dump failed"):
+        await cluster.command("db", "backup")
+    assert "has not finished" in data_fault(cluster.tables, cluster.location("c", "rows"))
+    cluster.start_empty("svc-db")
+    cluster.settle()
+    assert cluster.serving() == ("c", "dump 1")
+    assert data_fault(cluster.tables, cluster.location("c", "rows")) == ""
+
+
+async def test_a_service_gets_its_standby_and_the_backup_of_another_one_together() -> None:
+    cluster = RestoringCluster()
+    cluster.add("app", mount("data"))
+    cluster.add("db", *BOTH, saved=False)
+    cluster.write_files("old")
+    cluster.save("app")
+    cluster.keep_standby("b", "more")
+    cluster.lose("c")
+    await cluster.command()
+    assert cluster.serving() == ("b", "backup 1", "standby of more")
 
 
 async def test_a_backup_that_does_not_open_stops_nothing() -> None:
