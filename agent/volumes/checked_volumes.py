@@ -80,6 +80,7 @@ class CheckedVolumes(CopyingVolumes):
         super().__init__(volumes, records, mounts, trash)
         self.holders = holders
         self.told: Callable[[], ToldVolumes] = ToldVolumes
+        trash.is_needed = lambda note: self.told().may_go_back_to(note.name, note.mark)
         self.is_spare: Callable[[str], bool] = lambda _name: False
         self.is_as_sent: Callable[[str], bool] = lambda _name: False
         self._removed = RemovedVolumes(records.directory.with_name("agent") / "removed-volumes.json")
@@ -195,6 +196,7 @@ class CheckedVolumes(CopyingVolumes):
         marks = list[VolumeMark]()
         for name in sorted(expected):
             await self._resume(name)
+            files_now = "" if stamp is None else await asyncio.to_thread(self._records.fingerprint, name)
             try:
                 with disk_errors(name, "compared"):
                     await self._change(
@@ -206,6 +208,10 @@ class CheckedVolumes(CopyingVolumes):
             except VolumeLost:
                 self.changed.set()
                 raise
+            if stamp is not None:
+                await asyncio.to_thread(
+                    self._records.note_saving, name, files_now, max(stamp, marks[-1].stamp)
+                )
         return marks
 
     # --- new files ---
@@ -309,5 +315,10 @@ class CheckedVolumes(CopyingVolumes):
             is_marked=bool(how.pinned_for),
             is_permanent=is_permanent,
             volume_id=volume.id,
-            position=retired_position(volume, directory.mark, is_as_sent=self.is_as_sent(volume.name)),
+            position=retired_position(
+                volume,
+                directory.mark,
+                is_as_sent=self.is_as_sent(volume.name),
+                saved_stamp=self._records.saved_stamp(volume.name),
+            ),
         )

@@ -60,6 +60,7 @@ class VolumeRecord(Struct, frozen=True):
     It has a `mark` once the managers have told its id, and gets `next_mark` if the restore under way is completed.
     `source` and `next_source` go with those: the mark that the files had, if they come from the trash.
     While it is `used`, but nothing was written to it, `untouched` is the fingerprint of its files (`io/change_times.py`).
+    `saved` is their fingerprint at its last backup, and `saved_stamp` the stamp of the first backup that found them so.
     `made_for` is SERVICE:PATH of the mount for which an anonymous volume was created.
 
     Three fields count only in the copy that outlives the volume's disk. `is_mount`: its directory was a mount point.
@@ -84,6 +85,8 @@ class VolumeRecord(Struct, frozen=True):
     is_lost: bool = False
     source: VolumeMark | None = None
     next_source: VolumeMark | None = None
+    saved: str = ""
+    saved_stamp: int = 0
 
     @property
     def anonymous(self) -> bool:

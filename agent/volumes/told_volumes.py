@@ -8,6 +8,7 @@ from covey.errors import FailedPrecondition, Unavailable
 from covey.model.assignments import ReportedVolume
 from covey.model.objects import Meta, Volume, VolumeMark
 from covey.model.states import VolumeFault, VolumeState
+from covey.model.volume_history import branch_of
 from covey.model.volume_marks import fault_of, retiring
 from covey.model.volume_states import USABLE
 
@@ -52,6 +53,13 @@ class ToldVolumes:
     def in_use(self, name: str) -> Volume | None:
         """Return the volume of a name that is not old."""
         return next((each for each in self.named(name) if each.state is not VolumeState.OLD), None)
+
+    def may_go_back_to(self, name: str, mark: VolumeMark | None) -> bool:
+        """Tell whether a restore that has not ended has replaced the files with this mark. Its undo needs them."""
+        if (volume := self.in_use(name)) is None or mark is None or not volume.forks:
+            return False
+        is_unfinished = volume.awaits_dump or bool(volume.operation and volume.operation.undo)
+        return is_unfinished and branch_of(volume.forks[-1].left) == branch_of(mark)
 
     def is_superseded(self, name: str, volume_ids: Collection[str]) -> bool:
         """Tell whether the directory that a task has of a name is old, as after a switch to its standby."""

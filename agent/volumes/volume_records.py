@@ -211,6 +211,21 @@ class VolumeRecords:
             return before
         return after
 
+    def fingerprint(self, name: str) -> str:
+        """See `change_times.fingerprint`."""
+        return fingerprint(str(self._volumes.named(name)), mounted_types())
+
+    def note_saving(self, name: str, files_now: str, stamp: int) -> None:
+        """Remember the `fingerprint` that a volume had before it got the stamp of a backup."""
+        with self._lock:
+            if (volume := self.read(name)) is not None and not volume.restoring and volume.saved != files_now:
+                self._try_writing(volume, replace(volume, saved=files_now, saved_stamp=stamp))
+
+    def saved_stamp(self, name: str) -> int:
+        """Return the stamp from which on backups have all the present files of a volume; 0 if there may be none."""
+        volume = self.read(name)
+        return volume.saved_stamp if volume and volume.saved and volume.saved == self.fingerprint(name) else 0
+
     def is_unwritten(self, name: str) -> bool:
         """Tell whether a volume that a container can write to has only the files that it had before."""
         with self._lock:

@@ -62,6 +62,7 @@ class Trash:
         self.on_evicted: Callable[[TrashedFiles, str], None] = lambda _entry, _reason: None
         self.collect_images: Callable[[], Awaitable[object]] | None = None
         self.volumes_of_ended: Callable[[str], Iterable[tuple[Path, TrashNote]]] = lambda _container_id: ()
+        self.is_needed: Callable[[TrashNote], bool] = lambda _note: False  # it is not deleted for space
         self._deleting = dict[Path, asyncio.Task[str]]()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._evicting = asyncio.Lock()
@@ -491,9 +492,8 @@ class Trash:
 
     def _evictable(self, directory: Path) -> Sequence[TrashedFiles]:
         """The entries that may be deleted for space on the disk of a directory."""
-        entries = [
-            each for each in self.folders.list() if not each.note.stays and each.number not in self._held
-        ]
+        free = (each for each in self.folders.list() if not each.note.stays and each.number not in self._held)
+        entries = [each for each in free if not self.is_needed(each.note)]
         roots = {root for root in {each.root for each in entries} if disk_of(root) == disk_of(directory)}
         return [each for each in entries if each.root in roots]
 

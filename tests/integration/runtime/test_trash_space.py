@@ -68,6 +68,17 @@ async def test_a_short_disk_keeps_the_written_files_that_a_restore_replaces(volu
 
 
 @on_20_mib
+async def test_a_disk_that_fills_keeps_the_files_that_an_undo_needs(volumes: StoredVolumes) -> None:
+    await fill(volumes, data=2)
+    await restore(volumes, "a")
+    volumes._trash.is_needed = lambda note: True
+    await fill(volumes, other=16)
+    assert not await volumes._trash.collect()
+    volumes._trash.is_needed = lambda note: False
+    assert await volumes._trash.collect()
+
+
+@on_20_mib
 async def test_a_running_deletion_counts_as_free_space(volumes: StoredVolumes) -> None:
     await fill(volumes, logs=17, db=0)
     assert await remove(volumes, "logs", "db") == ["the disk is 86 % full", ""]

@@ -15,8 +15,8 @@ from agent.volumes.volume_records import VolumeRecords
 from agent.volumes.volumes import Volumes
 from covey.errors import FailedPrecondition, Unavailable
 from covey.model.assignments import ReportedTrash, ReportedVolume, VolumeVerdict
-from covey.model.objects import Retirement, Volume, VolumeMark
-from covey.model.states import VolumeFault, VolumeState
+from covey.model.objects import Advice, Fork, Retirement, Volume, VolumeMark, VolumeOperation
+from covey.model.states import OperationKind, VolumeFault, VolumeState
 from covey.model.volume_marks import SNAPSHOT_STEP, mark_of
 from covey.v1 import objects_pb2
 from covey.v1 import standbys_pb2 as pb
@@ -350,6 +350,40 @@ async def test_a_retired_directory_says_whether_it_has_more_than_its_snapshot(
     tell(a, replace(retired(volume), was_in_use=True, retirement=Retirement(1, is_permanent=True)))
     await a.runtime.volumes.report()
     assert [each.mark for each in await entries(a)] == [VolumeMark("one", 0, SNAPSHOT_STEP + 2)]
+
+
+@with_agents
+async def test_a_directory_that_is_unchanged_since_a_backup_goes_no_further_than_that(
+    a: ContainerBed,
+) -> None:
+    volume = await written(a, "1")
+    for stamp in (10, 20):
+        await a.runtime.volumes.require_marks({"db": mark_of(volume)}, stamp=stamp)
+    tell(a, replace(retired(volume, is_permanent=True), was_in_use=True))
+    await a.runtime.volumes.report()
+    assert [each.mark for each in await entries(a)] == [VolumeMark("one", 0, 10)]
+
+
+@with_agents
+async def test_a_directory_with_a_write_since_its_backup_goes_beyond_that(a: ContainerBed) -> None:
+    volume = await written(a, "1")
+    await a.runtime.volumes.require_marks({"db": mark_of(volume)}, stamp=10)
+    (data_of(a) / "unsaved").touch()
+    tell(a, replace(retired(volume, is_permanent=True), was_in_use=True))
+    await a.runtime.volumes.report()
+    assert [each.mark for each in await entries(a)] == [VolumeMark("one", 0, 11)]
+
+
+@with_agents
+async def test_the_files_that_a_restore_has_replaced_are_needed_until_it_ends(a: ContainerBed) -> None:
+    volume = await written(a, "1")
+    await a.runtime.volumes.restore("db", pieces(ARCHIVE), None)
+    (entry,) = await a.runtime.trash.list()
+    volume = replace(volume, generation=1, forks=(Fork(to=VolumeMark("one", 1), left=VolumeMark("one")),))
+    undoable = VolumeOperation(kind=OperationKind.RESTORE, undo=Advice())
+    for state, is_needed in (({"operation": undoable}, True), ({"awaits_dump": True}, True), ({}, False)):
+        tell(a, replace(volume, **state))
+        assert a.runtime.trash.is_needed(entry.note) is is_needed
 
 
 @with_agents
