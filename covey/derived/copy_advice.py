@@ -30,10 +30,11 @@ def survivors(known: KnownCopies, volume: Volume) -> list[KnownCopy]:
             for e in known.beside(volume)
             if not (e.node_id == volume.home and is_lost_node(known.view, volume.home))
         ]
-    if (
-        volume.fault is VolumeFault.GONE_BACK
-    ):  # even its present files are newer than those of an earlier volume
+    if volume.fault is VolumeFault.GONE_BACK:
+        # Even its present files are newer than those of an earlier volume.
         found = [e for e in found if e.owner_id in ancestors or e.latest_ns >= volume.meta.created_at_ns]
+    if present := older_files(known, volume):
+        found = [each for each in found if not present.outranks(each)]
     is_lost = volume.state is not VolumeState.OLD and volume.fault is not VolumeFault.GONE_BACK
     if is_lost and all(each.is_removed for each in found) and backups_of(known.view, [volume]).at_ns:
         return []  # the store has only the last backup of a series, and a recovery looks for an earlier one
@@ -41,6 +42,12 @@ def survivors(known: KnownCopies, volume: Volume) -> list[KnownCopy]:
     own = [each for each in backups if each.owner_id in ancestors]
     recovery = _recovery(known, volume) if own else None
     return [replace(each, advice=recovery) if recovery and each in own else each for each in found]
+
+
+def older_files(known: KnownCopies, volume: Volume) -> KnownCopy | None:
+    """Return the present files of a volume that has gone back in time, if it is known how far they go."""
+    copies = known.of_volume(volume.name) if volume.fault is VolumeFault.GONE_BACK else ()
+    return next((e for e in copies if e.id == volume.id and e.kind == CopyKind.CURRENT and e.mark), None)
 
 
 def _is_stray(known: KnownCopies, copy: KnownCopy) -> bool:

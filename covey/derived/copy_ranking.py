@@ -71,8 +71,9 @@ class KnownCopy(Struct, frozen=True):
 
     @property
     def position(self) -> tuple[int, ...]:
-        """What orders the copies of one history; empty without a mark."""
-        return (self.epoch, self.mark.generation, self.mark.stamp) if self.mark else ()
+        """What orders the copies of one history; empty without a mark. An old disk goes beyond its last stamp."""
+        mark = self.mark
+        return (self.epoch, mark.generation, mark.stamp, self.kind == CopyKind.CURRENT) if mark else ()
 
     @property
     def latest_ns(self) -> int:
@@ -124,7 +125,7 @@ def best_first(copies: Iterable[KnownCopy]) -> list[KnownCopy]:
         )
         if standby is not None and is_vague and not copy.outranks(standby):
             at_ns = min(at_ns, moments[standby.id] - 1)
-        is_whole = copy.kind == CopyKind.CURRENT and not copy.is_doubtful
+        is_whole = copy.kind == CopyKind.CURRENT and not (copy.is_doubtful or copy.mark)
         return copy.is_removed, not copy.is_live, not is_whole, -at_ns, places.get(copy.id, 0), copy.id
 
     return sorted(found, key=rank)

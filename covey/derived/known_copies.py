@@ -175,7 +175,8 @@ class KnownCopies:
         if 0 < self._now_ns < copy.latest_ns - limits.copy_moments_apart_ns:
             copy = replace(copy, at_ns=0, before_ns=0)
         history, point = self._locate(copy)
-        is_discarded = copy.kind != CopyKind.CURRENT and history.relation(point, backup) is Relation.DISCARDED
+        is_past = copy.kind != CopyKind.CURRENT or copy.mark is not None
+        is_discarded = is_past and history.relation(point, backup) is Relation.DISCARDED
         copy = replace(copy, history_id=history.volume.id, epoch=history.epoch(point.branch))
         return replace(copy, is_removed=copy.is_removed or is_discarded)
 
@@ -194,7 +195,7 @@ class KnownCopies:
     def _locate(self, copy: KnownCopy) -> tuple[VolumeHistory, Point]:
         history = self._history(copy.volume, copy.mark.id if copy.mark else copy.owner_id)
         volume = history.volume
-        if copy.kind == CopyKind.CURRENT:
+        if copy.kind == CopyKind.CURRENT and not copy.mark:
             return history, Point((volume.id, volume.generation))
         first_id = next((each.left.id for each in volume.forks if each.left.id), volume.id)
         return history, history.point(copy.owner_id or first_id, copy.mark, copy.latest_ns)
@@ -279,13 +280,16 @@ class KnownCopies:
         found, work = self._directory(volume, CopyKind.CURRENT), volume.operation
         is_torn = work is not None and work.kind is OperationKind.RESTORE and work.to_node_id == volume.home
         is_whole = not (volume.fault or is_torn)
+        is_older = volume.fault is VolumeFault.GONE_BACK
+        mark = volume.files if is_older and not is_torn and volume.files and volume.files.stamp else None
         found = replace(
             found,
             at_ns=down_at_ns(self.view.get(Node, volume.home)) if is_whole else 0,
-            advice=found.advice if volume.fault is VolumeFault.GONE_BACK else None,
+            advice=found.advice if is_older else None,
             owner_id=volume.id,
             is_live=is_whole and not found.obstacle,
-            is_doubtful=not is_whole,
+            is_doubtful=not (is_whole or mark),
+            mark=mark,
         )
         return self.placed(found)
 

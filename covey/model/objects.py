@@ -1312,7 +1312,7 @@ class Volume(Part, frozen=True):
     forks: tuple[Fork, ...] = ()
     """How it has come by its files, the oldest first. They include those of the volumes whose place it has taken."""
     files: VolumeMark | None = None
-    """Of a directory that was left behind or has turned up: it is a copy of another volume, as of this mark."""
+    """How far the files of a directory go that was left behind, has turned up, or has gone back in time."""
     was_in_use: bool = False
     """A task had it when its node fell silent, so it may have writes from after its last stamp."""
     owed_stamp: int = 0

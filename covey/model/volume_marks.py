@@ -32,20 +32,28 @@ def snapshot_stamp(stamp: int) -> int:
     return (stamp // SNAPSHOT_STEP + 1) * SNAPSHOT_STEP
 
 
+def backup_stamp(stamp: int) -> int:
+    """Return the stamp of a backup. A full disk may have left its directory with that of an earlier snapshot."""
+    return stamp if stamp % SNAPSHOT_STEP else stamp + 1
+
+
 def end_stamp(volume: Volume, mark: VolumeMark) -> int:
     """Return the stamp that places a directory with this mark after all copies that were made of it."""
     return max(mark.stamp, volume.owed_stamp) + volume.was_in_use
 
 
-def retired_position(volume: Volume, mark: VolumeMark | None, *, is_as_sent: bool) -> VolumeMark | None:
+def retired_position(
+    volume: Volume, mark: VolumeMark | None, *, is_as_sent: bool, saved_stamp: int = 0
+) -> VolumeMark | None:
     """Say how far the files of a directory go that is retired for a volume. `is_as_sent`: they equal its last snapshot.
 
-    Stamps rise while a task can write, whether or not it does. So only its disk tells that nothing is unsent.
+    Stamps rise while a task can write, whether or not it does. So only its disk tells that nothing is unsent, or
+    that nothing was written since the backup with the `saved_stamp`.
     """
     if mark is None or not mark.id:
         return None
     sent = mark.stamp - mark.stamp % SNAPSHOT_STEP if is_as_sent else 0
-    return replace(mark, stamp=sent or end_stamp(volume, mark))
+    return replace(mark, stamp=min(filter(None, (sent, saved_stamp)), default=end_stamp(volume, mark)))
 
 
 def _id_of(directory: ReportedVolume) -> str:

@@ -1,6 +1,7 @@
 """Words why a task waits for its data (`covey.derived.waits`), for its status."""
 
 from covey.derived.bindings import home_of
+from covey.derived.copy_advice import older_files
 from covey.derived.known_copies import KnownCopies
 from covey.derived.lost_data import for_writer
 from covey.derived.waits import WaitForData, Waits, empty_advice, keeping_advice, older_advice
@@ -138,7 +139,9 @@ class WaitTexts:
             ways.append(f"restore a backup, if `covey backup ls {self._waits.spec.name}` lists one")
         if is_folder(volume.name):
             return ", or ".join(filter(None, (*ways, self._folder_start(wait))))
-        if volume.fault or (volume.id and home_of(self._waits.view, volume).status.state is NodeState.DOWN):
+        if older_files(self._known, volume):
+            ways.append(ways_text(self._known, volume))
+        elif volume.fault or (volume.id and home_of(self._waits.view, volume).status.state is NodeState.DOWN):
             ways.append(ways_text(self._known, volume) or self._restore(task, volume))
         last = (*older_advice(self._waits, wait), *empty_advice(self._waits, wait))
         return ", or ".join(filter(None, (*ways, hint_text(last, names))))

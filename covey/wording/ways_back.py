@@ -5,7 +5,7 @@ The texts may be stored in a task's status, so they have the moments of copies, 
 
 from collections.abc import Sequence
 
-from covey.derived.copy_advice import best_ways, newer_copies, survivors
+from covey.derived.copy_advice import best_ways, newer_copies, older_files, survivors
 from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
 from covey.derived.lost_data import (
     backups_of,
@@ -144,8 +144,9 @@ def gone_back_words(known: KnownCopies, volume: Volume) -> tuple[str, str]:
     use = advice_command(for_writer(known.view, advice, volume), names)
     stay = f"keep its present files ({use})"
     if not (newer := ways_text(known, volume)):
-        return cause, f"no other copy is known; mount the right disk if you have it, or {stay}"
+        return cause, f"no better copy is known; mount the right disk if you have it, or {stay}"
+    unknown = "Their moment is unknown, so they may be newer than an early copy. "
     return cause, (
-        f"{newer}, or {stay}. Their moment is unknown, so they may be newer than an early copy; the files that you "
-        "do not choose go to the trash"
+        f"{newer}, or {stay}. {'' if older_files(known, volume) else unknown}The files that you do not choose go to "
+        "the trash"
     )

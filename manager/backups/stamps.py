@@ -52,7 +52,7 @@ def next_marks(
     known += (
         mark for each in (all_series if formers else ()) for mark in each.good_marks if mark.id in formers
     )
-    stamp = 1 + max((each.stamp for each in known), default=0)
+    stamp = 1 + max((*(each.stamp for each in known), *(each.owed_stamp for each in volumes)), default=0)
     return [VolumeMark(each.id, each.generation, stamp) for each in volumes]
 
 

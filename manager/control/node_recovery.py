@@ -298,7 +298,7 @@ class _Planner:
             self.own_series(slot),
             {id: e.id for e in slot.volumes for id in VolumeHistory(e).ancestors},
         )
-        if why := self._later_backups(slot):
+        if why := self._later_backups(slot, has_earlier=bool(series)):
             return replace(step, skipped=why)
         if not self.has_dump(slot):
             series = [e for e in series if heirs.get(e.source.lineage) not in {*intact, *self._providers}]
@@ -313,16 +313,16 @@ class _Planner:
         self._providers = dict.fromkeys((each.id for each in saved), step) | self._providers
         return step
 
-    def _later_backups(self, slot: LostSlot) -> str:
+    def _later_backups(self, slot: LostSlot, *, has_earlier: bool) -> str:
         """Say that a slot has had another volume since the state was saved. That may have begun empty."""
         later = later_backup(self._draft.base, slot.volumes, self._listed(slot))
-        if later is None or slot.service.name in self._replaced:
+        if later is None or (has_earlier and slot.service.name in self._replaced):
             return ""
+        earlier = f"; to go on with the backups of its earlier volume: {self._best.anyway(slot.service.name)}"
         restore = self._command(Advice(AdviceKind.RESTORE_BACKUP, slot.name, source=later.series.name))
         return (
             "it has got another volume since the cluster's state was saved, perhaps by an empty start; restore that "
-            f"one's backup of {time_text(later.backup)} ({restore}); to go on with the backups of its earlier "
-            f"volume: {self._best.anyway(slot.service.name)}"
+            f"one's backup of {time_text(later.backup)} ({restore}){earlier if has_earlier else ''}"
         )
 
     def _with_backups(

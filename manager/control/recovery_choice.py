@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from covey.backups.dumped_files import saved_mounts
 from covey.backups.selection import ChosenBackup, dump_or_files
-from covey.derived.copy_advice import survivors
+from covey.derived.copy_advice import older_files, survivors
 from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
 from covey.derived.lost_data import writing_slots
 from covey.derived.recovery_plan import RecoveryStep, RecoverySwitch
@@ -259,9 +259,8 @@ class BestCopies(NamedTuple):
         """List what there is beside the lost node. Backups are named by their own commands."""
         listed = {each.id: each for each in self.known.of_volume(volume.name)}
         gone = self.lost.ids if self.lost.is_gone else ()
-        return [
-            listed[e.id] for e in survivors(self.known, volume) if e.id != volume.id and e.node_id not in gone
-        ]
+        found = [listed[e.id] for e in survivors(self.known, volume) if e.id != volume.id]
+        return [e for e in (*found, older_files(self.known, volume)) if e and e.node_id not in gone]
 
     def _why_not(
         self,

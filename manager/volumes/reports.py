@@ -128,7 +128,7 @@ class _Report:
             if directory is not None and not (self._is_old_agent and volume.is_marked):
                 self._accept(volume, directory)
         elif mark_of(volume) in self._verdicts or self._is_old_agent:
-            volume = records.amend(draft, replace(volume, fault=fault))
+            volume = records.amend(draft, _with_fault(volume, fault, directory))
             if not is_owner and volume.state not in (OLD, BUSY) and not _is_bound(draft, volume):
                 records.supersede(draft, volume, None)
 
@@ -202,11 +202,21 @@ def _described(volume: Volume, directory: ReportedVolume) -> Volume:
     )
 
 
+def _with_fault(volume: Volume, fault: VolumeFault, directory: ReportedVolume | None) -> Volume:
+    """Return a volume with a fault. If it has gone back in time, its mark places the older files among its copies."""
+    if volume.state is OLD or not volume.is_marked:
+        return replace(volume, fault=fault)
+    mark = directory.mark if directory and fault is VolumeFault.GONE_BACK else None
+    return replace(volume, fault=fault, files=mark)
+
+
 def _files_of(volume: Volume, directory: ReportedVolume) -> VolumeMark | None:
     """Say of which other volume a directory is a copy. A restore into it raises a generation that no volume has had."""
     mark, known = directory.mark or VolumeMark(), volume.files
     if not volume.meta.version:
         return None if mark.id == volume.id else mark if mark.id else directory.source
+    if volume.fault is VolumeFault.GONE_BACK and volume.state is not OLD:
+        return None
     if known is None or mark.id in ("", volume.id):
         return known
     return mark if branch_of(mark) == branch_of(known) else directory.source

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from covey.backups.selection import ChosenBackup, choose_backups, is_meant
 from covey.derived.bindings import counts_as_written
-from covey.derived.copy_advice import survivors
+from covey.derived.copy_advice import older_files, survivors
 from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
 from covey.derived.lost_data import (
     backups_of,
@@ -161,7 +161,8 @@ def best_copy(known: KnownCopies, slot: SlotData, name: str) -> KnownCopy | None
         left = (known.view.get(Volume, each.id) for each in found)
         homes = {e.id for e in left if e and e.origin == volume.id and is_lost_node(known.view, e.home)}
         found = [each for each in found if each.id not in homes]
-    return next((each for each in found if not each.is_removed), None)
+    present = volume and older_files(known, volume)
+    return next((each for each in (*found, present) if each and not each.is_removed), None)
 
 
 def entry_of(view: StoredObjects, copy: KnownCopy) -> SpareCopy | None:

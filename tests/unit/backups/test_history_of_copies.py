@@ -8,10 +8,11 @@ from covey.derived.recovery_plan import RecoveryStep
 from covey.errors import FailedPrecondition
 from covey.model.backups import Backup, SeriesEntry, series_name
 from covey.model.objects import BackupSeries, Meta, Node, SpareCopy, Volume, VolumeMark
-from covey.model.states import NodeState
+from covey.model.states import NodeState, VolumeFault
 from covey.model.volume_marks import mark_of
 from manager.backups.planner import BackupAttempt, record_end, record_removal, record_success, stamp_attempt
-from manager.control.lost_nodes import find_lost_node
+from manager.backups.stamps import next_marks
+from manager.control.lost_nodes import find_lost_node, find_lost_service
 from manager.control.node_recovery import lost_switches, plan_recovery
 from manager.control.nodes import remove_node
 from manager.store.lookup import get_cluster
@@ -138,6 +139,21 @@ def test_a_recovered_cluster_takes_a_backup_that_was_made_after_a_restore(cluste
     cluster.lose()
     cluster.forget_backups_since(state)
     assert [(each.backups, each.skipped) for each in cluster.recover().steps] == [((last,), "")]
+
+
+@pytest.mark.parametrize("replaced", [(), ("db",)])
+def test_a_recovered_cluster_names_the_backup_of_a_later_volume_if_it_has_no_other(
+    cluster: StampingCluster, replaced: tuple[str, ...]
+) -> None:
+    cluster.add("db", mount("data"))
+    cluster.save()
+    source = replace(cluster.series()[0].source, lineage="later")
+    backup = Backup("0000000f", marks=(VolumeMark("later", 0, 99),))
+    later = SeriesEntry(series_name(get_cluster(cluster.tables).id, source), source, backups=(backup,))
+    cluster.lose()
+    cluster.forget_backups_since([])
+    (step,) = plan_recovery(cluster.tables, find_lost_node(cluster.tables, "c"), [later], replaced).steps
+    assert step.skipped.endswith(f"(covey restore db.1 --from {later.name})")
 
 
 def test_a_recovered_cluster_restores_a_volume_that_its_state_calls_unwritten(
@@ -359,3 +375,37 @@ def test_a_disk_that_went_back_by_seconds_does_not_count_up_to_its_standby() -> 
         {"first", "newer"},
         True,
     )
+
+
+def put_back(cluster: StampingCluster, mark: VolumeMark) -> None:
+    """Boot node c from an image on which the volume has this mark."""
+    cluster.volume("c", "data", mark=mark)
+    cluster.run(2)
+    assert cluster.location("c").fault is VolumeFault.GONE_BACK
+
+
+def test_an_old_disk_ranks_by_its_mark(cluster: StampingCluster) -> None:
+    cluster.covered("db", mount("data"), saved=True)
+    cluster.save()
+    image = mark_of(cluster.location("c"))
+    cluster.send()
+    put_back(cluster, image)
+    assert [each.kind for each in cluster.copies()] == ["standby", "current", "backup"]
+
+
+def test_no_earlier_backup_is_advised_or_taken_in_place_of_an_old_disk(cluster: StampingCluster) -> None:
+    cluster.add("db", mount("data"))
+    cluster.save()
+    image = cluster.raise_stamp(cluster.location("c"))
+    cluster.raise_stamp(cluster.location("c"))
+    put_back(cluster, image)
+    (problem,) = [each.text for each in problems_of(cluster) if each.kind == "volume-gone-back"]
+    assert "no better copy is known" in problem
+    (step,) = plan_recovery(cluster.tables, find_lost_service(cluster.tables, "db"), cluster.listed, ()).steps
+    assert "has a better copy" in step.skipped
+    assert "covey restore db --from c" in step.skipped
+
+
+def test_a_backup_follows_one_whose_stamp_a_full_disk_has_not_taken() -> None:
+    volume = Volume("one", stamp=4, owed_stamp=5)
+    assert next_marks(BackupSeries(), [volume], ()) == [VolumeMark("one", 0, 6)]

@@ -21,6 +21,7 @@ from covey.model.objects import (
     Revision,
 )
 from covey.model.states import NodeState, VolumeFault
+from covey.model.volume_marks import SNAPSHOT_STEP
 from covey.parse.backup import backup_policy
 from covey.v1.backups_pb2 import SaveBackup, SavedBackup
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
@@ -216,3 +217,14 @@ async def test_a_series_of_the_last_release_goes_on_and_names_its_volume_only_af
     expected = {name: (each.id, each.generation) for name, each in sent[0].save_backup.expected.items()}
     assert (expected, sent[0].save_backup.stamp) == (({"data": ("abc", 7)}, 1) if is_stamped else ({}, 0))
     assert any(each.stamp for each in draft.get(BackupSeries, attempt.series.id).stamps) is is_stamped
+
+
+def test_a_backup_of_a_full_disk_follows_the_snapshot_whose_stamp_that_still_has() -> None:
+    cluster = SavedCluster()
+    (attempt,) = cluster.begun(MINUTE_S)
+    attempt = cluster.call(lambda draft: stamp_attempt(draft, attempt, [], cluster.now_ns()))
+    unraised = [replace(attempt.marks[0], stamp=SNAPSHOT_STEP)]
+    attempt = cluster.call(lambda draft: record_saved_marks(draft, attempt, unraised))
+    volume = cluster.location("c")
+    assert (volume.stamp, volume.owed_stamp) == (SNAPSHOT_STEP, SNAPSHOT_STEP + 1)
+    assert attempt.marks[0].stamp == volume.owed_stamp
