@@ -87,16 +87,18 @@ def _connected(path: NetworkPath) -> Iterator[socket.socket]:
         yield opened
 
 
-def compare(table: Benchmark, bare: NetworkPath, paths: Mapping[str, NetworkPath]) -> None:
-    """Measure all paths in turn, so that a busy moment of the host affects all, and add their shares of `bare`."""
+def compare(
+    table: Benchmark, base: NetworkPath, paths: Mapping[str, NetworkPath], of: str = "a bare veth's"
+) -> None:
+    """Measure all paths in turn, so that a busy moment of the host affects all, and add their shares `of` the `base`."""
     for _ in range(ROUNDS):
-        bare_rate, bare_trips = throughput(bare), round_trips(bare)
+        base_rate, base_trips = throughput(base), round_trips(base)
         for row, path in paths.items():
             path.prepare()
             rate = throughput(path)
             table.add(row, "One TCP stream", "Gbit/s", rate)
-            table.add(row, "... of a bare veth's", "%", 100 * rate / bare_rate)
-            table.add(row, "Round trips, of a bare veth's", "%", 100 * round_trips(path) / bare_trips)
+            table.add(row, f"... of {of}", "%", 100 * rate / base_rate)
+            table.add(row, f"Round trips, of {of}", "%", 100 * round_trips(path) / base_trips)
 
 
 def _serve(path: Path, port: int) -> None:

@@ -1,8 +1,9 @@
 """Throughput and round trips of each network path, and their shares of those of a bare veth pair."""
 
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TypeVar
@@ -17,7 +18,7 @@ from tests.bench.figures import QUICK, Benchmark
 from tests.bench.network_paths import SENT_BYTES, NetworkPath, compare, round_trips, sink, throughput
 from tests.support.networks.network_bed import OUTSIDE, PUBLISHED, VIP, Bed, run_in
 from tests.support.networks.network_traffic import ask_tcp, seen_by
-from tests.support.networks.tunnel_bed import TunnelBed
+from tests.support.networks.tunnel_bed import PLAIN, SECRET, TunnelBed
 
 pytestmark = pytest.mark.root
 
@@ -30,7 +31,7 @@ AnyBed = TypeVar("AnyBed", bound=Bed)
 
 
 @contextmanager
-def built(make: type[AnyBed]) -> Iterator[AnyBed]:
+def built(make: Callable[..., AnyBed]) -> Iterator[AnyBed]:
     with TemporaryDirectory(prefix=f"cvb{os.getpid()}-") as directory:
         bed = make(Path(directory), hosts=2)
         try:
@@ -122,20 +123,21 @@ def test_encrypted(table: Benchmark) -> None:
             pytest.fail(why)
 
     table.workload = (
-        f"The same two tasks on an encrypted network (WireGuard: {found.kind}). "
+        f"The same two tasks on an encrypted network (WireGuard: {found.kind}), and in turn on a plain one. "
         f"A stream has {ENCRYPTED_BYTES >> 20} MiB."
     )
 
     class FoundBed(TunnelBed):
         wireguard = found.kind
 
-    with built(FoundBed) as bed:
-        first, second = bed.members
-        bed.join(first, "t1")
-        bed.join(second, "t2")
-        bed.push()
-        with sink(second.task_path("t2"), TARGET), sink(second.path, BARE):
-            encrypted = NetworkPath(first.task_path("t1"), "10.7.0.2", TARGET, sent_bytes=ENCRYPTED_BYTES)
-            compare(
-                table, NetworkPath(first.path, second.address, BARE), {"encrypted, task to task": encrypted}
-            )
+    with ExitStack() as stack:
+        paths = list[NetworkPath]()
+        for network in (PLAIN, SECRET):
+            bed = stack.enter_context(built(partial(FoundBed, network=network)))
+            first, second = bed.members
+            bed.join(first, "t1")
+            bed.join(second, "t2")
+            bed.push()
+            stack.enter_context(sink(second.task_path("t2"), TARGET))
+            paths.append(NetworkPath(first.task_path("t1"), "10.7.0.2", TARGET, sent_bytes=ENCRYPTED_BYTES))
+        compare(table, paths[0], {"encrypted, task to task": paths[1]}, of="plain VXLAN's")

@@ -28,8 +28,9 @@ def test_an_encrypted_network_between_two_nodes(vm: Vm) -> None:
         vm.run("covey dev down --name vm; systemctl start coveyd")
 
 
-def test_its_share_of_a_bare_veth(vm: Vm) -> None:
+def test_its_share_of_plain_vxlan(vm: Vm) -> None:
+    """Prints the figures that docs/how-to/make-networks.md states."""
     bench = "tests/bench/test_network_speed.py -k encrypted"
-    figures = vm.run(f"COVEY_BENCH_QUICK=1 .venv/bin/python -m pytest -sq --timeout 3600 {bench}")
+    figures = vm.run(f".venv/bin/python -m pytest -sq --timeout 3600 {bench}")
     print(figures)
     assert "WireGuard: kernel" in figures
