@@ -5,7 +5,7 @@ Nothing about a run is stored. The plan follows from the node's volumes and the 
 second run finds what the first has left.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -46,11 +46,13 @@ from .recovery_choice import (
     beats,
     best_series,
     is_unknown,
+    later_advice,
     later_backup,
     parent_advice,
     standby_copies,
     switched_volumes,
     volumes_from_backups,
+    with_successors,
     without_discarded,
 )
 from .volumes.moves import foresee_move
@@ -87,17 +89,21 @@ def wanted_series(view: View, lost: LostNode, switches: Sequence[RecoverySwitch]
 def unknown_series(view: View, lost: LostNode, catalog: Iterable[SeriesEntry]) -> list[str]:
     """Name the series that a recovered cluster does not know, and that may have the data of the lost slots."""
     slots = [each for each in lost_slots(view, lost) if any(map(is_in_doubt, each.volumes))]
+    return [each.name for each in _series_of(view, slots, [e for e in catalog if is_unknown(view, e)])]
+
+
+def _series_of(view: View, slots: Sequence[LostSlot], unknown: Sequence[SeriesEntry]) -> list[SeriesEntry]:
+    """Select the series that are of these slots or of their volumes, or that have the name of such a volume."""
     volumes = [volume for each in slots for volume in each.volumes]
     ids, names, slot_names = {e.id for e in volumes}, {e.name for e in volumes}, {e.name for e in slots}
-    return [
-        each.name for each in catalog if _may_be_of(each, ids, slot_names, names) and is_unknown(view, each)
+    found = [
+        e
+        for e in unknown
+        if not ids.isdisjoint(e.source.lineages)
+        or slot_name(e.source) in slot_names
+        or e.source.volume in names
     ]
-
-
-def _may_be_of(series: SeriesEntry, ids: Set[str], slots: Set[str], names: Set[str]) -> bool:
-    """Tell whether a series is of one of these volumes or slots, or has the name of such a volume."""
-    source = series.source
-    return not ids.isdisjoint(source.lineages) or slot_name(source) in slots or source.volume in names
+    return with_successors(view, found, unknown)
 
 
 def plan_recovery(
@@ -245,10 +251,7 @@ class _Planner:
         self.copies = dict[str, Sequence[tuple[Volume, KnownCopy]]]()  # by slot: what its step brings back
 
     def _listed(self, slot: LostSlot) -> list[SeriesEntry]:
-        ids = {each.id for each in slot.volumes}
-        unknown = (
-            e for e in self._unknown if _may_be_of(e, ids, {slot.name}, {each.name for each in slot.volumes})
-        )
+        unknown = _series_of(self._draft.base, [slot], self._unknown)
         return [*filter(None, map(self._series.get, slot.backups.series)), *unknown]
 
     def own_series(self, slot: LostSlot) -> list[SeriesEntry]:
@@ -319,7 +322,7 @@ class _Planner:
         if later is None or (has_earlier and slot.service.name in self._replaced):
             return ""
         earlier = f"; to go on with the backups of its earlier volume: {self._best.anyway(slot.service.name)}"
-        restore = self._command(Advice(AdviceKind.RESTORE_BACKUP, slot.name, source=later.series.name))
+        restore = self._command(later_advice(self._draft.base, slot.name, later.series))
         return (
             "it has got another volume since the cluster's state was saved, perhaps by an empty start; restore that "
             f"one's backup of {time_text(later.backup)} ({restore}){earlier if has_earlier else ''}"

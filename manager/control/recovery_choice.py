@@ -18,7 +18,7 @@ from covey.derived.copy_advice import older_files, survivors
 from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
 from covey.derived.lost_data import writing_slots
 from covey.derived.recovery_plan import RecoveryStep, RecoverySwitch
-from covey.model.backups import Backup, SeriesEntry, highest_stamp, last_good, series_name
+from covey.model.backups import Backup, SeriesEntry, highest_stamp, last_good, series_name, slot_name
 from covey.model.chosen_backups import is_replaced
 from covey.model.objects import Advice, BackupSeries, Volume
 from covey.model.specs import ServiceSpec
@@ -26,7 +26,7 @@ from covey.model.states import AdviceKind
 from covey.model.volume_history import Relation, VolumeHistory
 from covey.wording.advice import advice_command
 from covey.wording.ways_back import copy_name, newer_warnings, ways_among
-from manager.backups.restore_target import is_in_doubt
+from manager.backups.restore_target import is_in_doubt, own_target
 from manager.backups.sources import database_volumes
 from manager.store.lookup import get_cluster
 from manager.store.view import View
@@ -113,6 +113,24 @@ def is_unknown(view: View, series: SeriesEntry) -> bool:
     """Tell whether this cluster has begun a series that its store lacks, as after the recovery of an older state."""
     is_own = series.name == series_name(get_cluster(view).id, series.source)
     return is_own and view.get(BackupSeries, series.name) is None
+
+
+def with_successors(
+    view: View, some: Sequence[SeriesEntry], all_series: Iterable[SeriesEntry]
+) -> list[SeriesEntry]:
+    """Add the unknown series that have saved the same volumes as some others, as after the renaming of a service."""
+    ids, names = {id for each in some for id in each.source.lineages}, {each.name for each in some}
+    same = (e for e in all_series if e.name not in names and not ids.isdisjoint(e.source.lineages))
+    return [*some, *(each for each in same if is_unknown(view, each))]
+
+
+def later_advice(view: View, slot: str, later: SeriesEntry) -> Advice:
+    """Return the restore that gives a slot a `later_backup`. The state may not know the service that has made it."""
+    if own_target(view, later.source).service is not None:
+        return Advice(AdviceKind.RESTORE_BACKUP, slot, source=later.name)
+    return Advice(
+        AdviceKind.RESTORE_BACKUP, slot_name(later.source), source=later.name, options=f"--into {slot}"
+    )
 
 
 def later_backup(

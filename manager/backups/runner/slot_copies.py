@@ -20,6 +20,7 @@ from covey.derived.lost_data import (
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Refused
 from covey.model.backups import Backup, SeriesEntry, slot_name
 from covey.model.names import listed
+from covey.model.node_names import NodeNames
 from covey.model.objects import Node, Service, SpareCopy, Task, Volume
 from covey.model.service_restores import BACKUP, STANDBY, ListedCopy
 from covey.model.services.slot_key import is_global_place
@@ -28,11 +29,18 @@ from covey.model.stored_objects import StoredObjects
 from covey.model.updates.stable_revision import stable_revision
 from covey.model.volume_history import VolumeHistory
 from covey.model.volumes import is_folder
+from covey.wording.advice import advice_command
 from covey.wording.known_copies import copy_notes, moment_text
 from manager.backups.known_series import without_earlier_series
 from manager.backups.restore_target import RestoreTarget, target_at
 from manager.backups.sources import mounts_on, slots_of
-from manager.control.recovery_choice import best_series, later_backup, without_discarded
+from manager.control.recovery_choice import (
+    best_series,
+    later_advice,
+    later_backup,
+    with_successors,
+    without_discarded,
+)
 from manager.store.lookup import find_node, find_service
 from manager.store.view import BY_NAME, BY_NODE, View
 from manager.volumes.restores import is_restoring, restoring_volumes
@@ -201,7 +209,8 @@ def series_of(view: View, slot: SlotData, all_series: Sequence[SeriesEntry]) -> 
     """Select the series of a slot, and those in which other services have saved its volumes."""
     left = (each for number, each in left_by(view, slot.service) if str(number) == slot.place)
     names = backups_of(view, [*slot.bound, *left]).series
-    return [each for each in all_series if each.name in names or is_meant(each, slot.target.shown)]
+    own = [each for each in all_series if each.name in names or is_meant(each, slot.target.shown)]
+    return with_successors(view, own, all_series)
 
 
 def best_backups(
@@ -210,9 +219,10 @@ def best_backups(
     """Choose the backups that a recovery would take for these volumes of a slot; none if there are no series."""
     volumes = [each for each in slot.bound if each.name in names]
     if (later := later_backup(view, volumes, found)) is not None:
+        command = advice_command(later_advice(view, slot.target.shown, later.series), NodeNames(()))
         raise FailedPrecondition(
             f"{slot.target.shown} has got another volume since the cluster's state was saved, perhaps by an empty "
-            f"start; name a backup, such as that one's last: covey restore {slot.target.shown} --from {later.backup.id}"
+            f"start; name a backup, such as that one's last: {command}"
         )
     usable = without_discarded(view, slot.bound, found)
     if best := best_series(view, volumes, found):

@@ -17,6 +17,7 @@ from covey.model.objects import Advice, BackupSeries, Node
 from covey.model.states import AdviceKind
 from covey.wording.advice import advice_command, advice_steps
 from covey.wording.node_recovery import plan_text, switch_warnings
+from manager.control.recovery_choice import later_advice
 from tests.sim.copies import commands, restores
 from tests.sim.copies.texts import (
     UNLISTED,
@@ -160,7 +161,7 @@ class _Recovery:
         for series in (each for each in destination.names() if world.tables.get(BackupSeries, each) is None):
             if destination.whole(series)[-1].rows & world.rows.expected[name]:
                 for service in world.services_of(name):
-                    advice = Advice(AdviceKind.RESTORE_BACKUP, service, "1", source=series)
+                    advice = later_advice(world.tables, f"{service}.1", destination.entries[series])
                     yield Hint(advice, advice_command(advice, NodeNames(())), UNLISTED + 1)
 
     def _copies(self, plan: RecoveryPlan) -> dict[str, str]:

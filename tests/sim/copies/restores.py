@@ -119,6 +119,8 @@ class _Access:
         finally:
             self._destination.restoring = []
 
+    reading = holding
+
 
 class Files(node_files.NodeFiles):
     """The calls of restores to nodes."""
@@ -139,7 +141,8 @@ class Files(node_files.NodeFiles):
         response = NodeCallResponse()
         match request.WhichOneof("kind"):
             case "list_volumes":
-                response.volumes.volumes.append(disk.described(request.list_volumes.name))
+                names = [request.list_volumes.name] if request.list_volumes.name else disk.volumes
+                response.volumes.volumes.extend(map(disk.described, names))
             case "list_trash":
                 for each in disk.trash:
                     response.trash.entries.add(id=each.id)
@@ -223,7 +226,7 @@ async def restore(world: "CopiesWorld", command: str) -> None:
     _, _, name, *words = shlex.split(command)
     options = list(zip(words[::2], words[1::2], strict=True))
     request = pb.RestoreServiceRequest(name=name, copies=[value for key, value in options if key == "--from"])
-    request.node = dict(options).get("--node", "")
+    request.node, request.into = (dict(options).get(each, "") for each in ("--node", "--into"))
     store, files = _Store(world), Files(world)
     server = service_restore_server.ServiceRestoreServer(
         store, _Access(world), files, Standbys(world), world.rng

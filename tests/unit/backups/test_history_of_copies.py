@@ -156,6 +156,24 @@ def test_a_recovered_cluster_names_the_backup_of_a_later_volume_if_it_has_no_oth
     assert step.skipped.endswith(f"(covey restore db.1 --from {later.name})")
 
 
+def test_a_recovered_cluster_names_the_dump_that_a_later_volume_got_under_another_name(
+    cluster: StampingCluster,
+) -> None:
+    cluster.add("db", POSTGRES, backup_database="postgres")
+    cluster.save()
+    listed = list[SeriesEntry]()
+    for service, stamp in (("db", 98), ("renamed", 99)):
+        source = replace(cluster.series()[0].source, service=service, lineage="later")
+        backup = Backup(f"{stamp:08}", database="postgres", marks=(VolumeMark("later", 0, stamp),))
+        listed.append(
+            SeriesEntry(series_name(get_cluster(cluster.tables).id, source), source, backups=(backup,))
+        )
+    cluster.lose()
+    cluster.forget_backups_since([])
+    (step,) = plan_recovery(cluster.tables, find_lost_node(cluster.tables, "c"), listed, ()).steps
+    assert f"(covey restore renamed.1 --from {listed[1].name} --into db.1)" in step.skipped
+
+
 def test_a_recovered_cluster_restores_a_volume_that_its_state_calls_unwritten(
     cluster: StampingCluster,
 ) -> None:
