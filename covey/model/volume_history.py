@@ -73,7 +73,8 @@ class VolumeHistory:
     def __init__(self, volume: Volume) -> None:
         self.volume = volume
         steps = [branch_of(mark) for each in volume.forks for mark in (each.left, each.to) if mark.id]
-        parents = [branch_of(each.parent) for each in volume.forks if each.parent]
+        own = {id for id, _ in steps}  # `epoch` places their generations, also those that no fork has begun
+        parents = [branch_of(e.parent) for e in volume.forks if e.parent and e.parent.id not in own]
         self._epochs = {branch: epoch for epoch, branch in enumerate((*parents, *steps, branch_of(volume)))}
         self._begun = {
             branch_of(each.to): each

@@ -45,6 +45,8 @@ class FakeVolume:
     is_promoted: bool = False
     wants_subvolume: bool = False
     source: VolumeMark | None = None
+    saved: tuple[str, Rows] | None = None
+    saved_stamp: int = 0
 
 
 @dataclass
@@ -173,8 +175,10 @@ class FakeVolumeDisk:
                 "is_pinned": bool(how.pinned_for),
             }
             cause = UNSENT_CAUSE if how.unsent_since_ns else OLD_COPY_CAUSE
+            volume = self.volumes[name]
+            saved_stamp = volume.saved_stamp if volume.saved == (volume.data_id, volume.rows) else 0
             marks["position"] = retired_position(
-                old, self.volumes[name].mark, is_as_sent=self.is_as_sent(name)
+                old, volume.mark, is_as_sent=self.is_as_sent(name), saved_stamp=saved_stamp
             )
             self.put_in_trash(self._entry(name, cause, **marks, files_ns=old.left_ns, volume_id=old.id))
         del self.volumes[name]
@@ -200,6 +204,13 @@ class FakeVolumeDisk:
             return self.volumes[name].mark
         self._mark(name)
         return self._stamp(name, volume.id, at_least)
+
+    def stamp_to_save(self, name: str, at_least: int) -> VolumeMark:
+        """Raise the stamp for a backup, and remember the files."""
+        mark, volume = self.raise_stamp(name, at_least), self.volumes[name]
+        if not self.is_full and volume.saved != (files := (volume.data_id, volume.rows)):
+            volume.saved, volume.saved_stamp = files, max(at_least, mark.stamp)
+        return mark
 
     def _stamp(self, name: str, id: str, at_least: int) -> VolumeMark:
         volume = self.volumes[name]

@@ -184,6 +184,7 @@ def make_writable(world: "CopiesWorld", disk: Disk, name: str, rows: Rows) -> No
         )
     disk.make_way(name)
     world.rows.released |= disk.rows_of(name) - rows
+    world.rows.restored.add((disk.node, rows))
 
 
 def take_from_trash(world: "CopiesWorld", disk: Disk, id: str) -> None:

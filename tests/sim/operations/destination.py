@@ -271,7 +271,7 @@ class Destination:
         disk, names = self.world.agent(node).host.disk, sorted(save.expected)
         for name in names:
             disk.require(name, from_message(save.expected[name], VolumeMark))
-        return [to_message(disk.raise_stamp(name, save.stamp), objects_pb2.VolumeMark) for name in names]
+        return [to_message(disk.stamp_to_save(name, save.stamp), objects_pb2.VolumeMark) for name in names]
 
     def _read(self, name: str, at_ns: int) -> Snapshot:
         attempt = self.busy[name]

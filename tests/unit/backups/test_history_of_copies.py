@@ -7,8 +7,9 @@ from covey.derived.known_copies import KnownCopies, KnownCopy, down_at_ns
 from covey.derived.recovery_plan import RecoveryStep
 from covey.errors import FailedPrecondition
 from covey.model.backups import Backup, SeriesEntry, series_name
-from covey.model.objects import BackupSeries, Meta, Node, SpareCopy, Volume, VolumeMark
+from covey.model.objects import BackupSeries, Fork, Meta, Node, SpareCopy, Volume, VolumeMark
 from covey.model.states import NodeState, VolumeFault
+from covey.model.volume_history import VolumeHistory
 from covey.model.volume_marks import mark_of
 from manager.backups.planner import BackupAttempt, record_end, record_removal, record_success, stamp_attempt
 from manager.backups.stamps import next_marks
@@ -427,3 +428,10 @@ def test_no_earlier_backup_is_advised_or_taken_in_place_of_an_old_disk(cluster: 
 def test_a_backup_follows_one_whose_stamp_a_full_disk_has_not_taken() -> None:
     volume = Volume("one", stamp=4, owed_stamp=5)
     assert next_marks(BackupSeries(), [volume], ()) == [VolumeMark("one", 0, 6)]
+
+
+def test_a_restored_generation_that_no_fork_has_begun_follows_the_earlier_volume() -> None:
+    first = Fork(to=VolumeMark("new"), left=VolumeMark("old"), parent=VolumeMark("old", 0, 1))
+    recovery = Fork(to=VolumeMark("new", 2), left=VolumeMark("new"), parent=VolumeMark("new", 1, 9))
+    history = VolumeHistory(Volume("new", generation=2, forks=(first, recovery)))
+    assert history.epoch(("old", 0)) < history.epoch(("new", 1)) < history.epoch(("new", 2))
