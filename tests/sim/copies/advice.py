@@ -146,7 +146,7 @@ class _Recovery:
             if id := self._copies(plan).get(name):
                 rank = ranks_of(self._world.tables, name).get(id, UNLISTED)
                 yield _Way(name, Hint(advice, f"recover {advice.service} {advice.node_id}", rank), plan)
-        for hint in (*hints, *self._unlisted(name)):
+        for hint in (*hints, *self._for_each_slot(name, hints), *self._unlisted(name)):
             advice = hint.advice
             is_own = advice.kind is not AdviceKind.START_EMPTY or advice.service in self._world.services_of(
                 name
@@ -154,6 +154,13 @@ class _Recovery:
             is_open = advice.kind is not AdviceKind.RECOVER and not hint.is_for_later
             if is_own and is_open and any(map(hint.is_in, texts)):
                 yield _Way(name, hint)
+
+    def _for_each_slot(self, name: str, hints: list[Hint]) -> Iterator[Hint]:
+        """Yield the restores of backups as the warnings of `covey restore` word them: for the slot that it has got."""
+        for hint in (each for each in hints if each.advice.kind is AdviceKind.RESTORE_BACKUP):
+            for service in self._world.services_of(name):
+                advice = replace(hint.advice, service=service, slot="1")
+                yield hint._replace(advice=advice, command=advice_command(advice, NodeNames(())))
 
     def _unlisted(self, name: str) -> Iterator[Hint]:
         """Yield the restores of series that a recovered cluster lacks. The operator knows which volumes were kept."""

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from covey.model.objects import Binding, Service
+from covey.model.objects import Binding, Service, Volume
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import is_complete, standby_node
 from manager.control.nodes import remove_node
@@ -173,15 +173,23 @@ async def set_clock(world: "CopiesWorld") -> bool:
     return True
 
 
+def _state_leads_to_all_backups(world: "CopiesWorld") -> bool:
+    """The manual states two limits in "Volumes after a restore": a name first used since, and a dump by two new names."""
+    state = world.backup[0]
+    dumps = [each.source for each in world.destination.entries.values() if not each.source.volume]
+    known = {e.id for e in state if isinstance(e, Volume)} | {
+        e.lineage for e in dumps if e.service in world.saved_file
+    }
+    names = {each.name for each in state if isinstance(each, Binding)}
+    return names.issuperset(world.volumes_used) and all(each.lineage in known for each in dumps)
+
+
 async def lose_the_cluster(world: "CopiesWorld") -> bool:
     """Destroy all hosts, recover the cluster from an older state on new ones, and follow the advice."""
     await world.calm()
     if world.saved_file is None or world.rows.lacking or world.rows.on_old_disks:
         return False
-    # "After a restore of the cluster" in the manual: a state does not know the volumes that were first bound after it.
-    if not {each.name for each in world.backup[0] if isinstance(each, Binding)}.issuperset(
-        world.volumes_used
-    ):
+    if not _state_leads_to_all_backups(world):
         return False
     world.trace("! all hosts are destroyed, and the cluster is recovered")
     count, world.file = len(world.agents), dict(world.saved_file)
