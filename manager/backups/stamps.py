@@ -44,14 +44,15 @@ def next_marks(
 ) -> list[VolumeMark]:
     """Return the marks for a new backup of these volumes. They ask for one stamp, which is above all that are known.
 
-    It is also above the backups of the volumes whose place they have taken. So a recovered cluster can order the backups
-    of two volumes, although its state lacks the fork between them.
+    It is also above the backups of the volumes whose place or name they have taken. So a recovered cluster can order the
+    backups of two volumes, although its state knows only the first.
     """
     formers = {id for each in volumes for id in VolumeHistory(each).ids} - {each.id for each in volumes}
     known = [*series.stamps, *map(mark_of, volumes), *(mark for each in backups for mark in each.marks)]
-    known += (
-        mark for each in (all_series if formers else ()) for mark in each.good_marks if mark.id in formers
-    )
+    names = set[str]() if series.good_id else {each.name for each in volumes}
+    for other in all_series if formers or names else ():
+        is_namesake = not names.isdisjoint((other.source.volume, *other.volumes))
+        known += (mark for mark in other.good_marks if is_namesake or mark.id in formers)
     stamp = 1 + max((*(each.stamp for each in known), *(each.owed_stamp for each in volumes)), default=0)
     return [VolumeMark(each.id, each.generation, stamp) for each in volumes]
 

@@ -7,7 +7,7 @@ from covey.derived.known_copies import KnownCopies, KnownCopy, down_at_ns
 from covey.derived.recovery_plan import RecoveryStep
 from covey.errors import FailedPrecondition
 from covey.model.backups import Backup, SeriesEntry, series_name
-from covey.model.objects import BackupSeries, Fork, Meta, Node, SpareCopy, Volume, VolumeMark
+from covey.model.objects import BackupSeries, BackupSource, Fork, Meta, Node, SpareCopy, Volume, VolumeMark
 from covey.model.states import NodeState, VolumeFault
 from covey.model.volume_history import VolumeHistory
 from covey.model.volume_marks import mark_of
@@ -435,3 +435,10 @@ def test_a_restored_generation_that_no_fork_has_begun_follows_the_earlier_volume
     recovery = Fork(to=VolumeMark("new", 2), left=VolumeMark("new"), parent=VolumeMark("new", 1, 9))
     history = VolumeHistory(Volume("new", generation=2, forks=(first, recovery)))
     assert history.epoch(("old", 0)) < history.epoch(("new", 1)) < history.epoch(("new", 2))
+
+
+def test_the_first_backup_of_a_volume_follows_those_of_a_removed_one_of_its_name() -> None:
+    removed = BackupSeries(source=BackupSource(volume="data"), good_marks=(VolumeMark("removed", 0, 7),))
+    assert next_marks(BackupSeries(), [Volume("new", name="data")], (), [removed]) == [
+        VolumeMark("new", 0, 8)
+    ]
