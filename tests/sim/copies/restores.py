@@ -210,8 +210,11 @@ class Standbys:
         leader, equal_at = self._leader, dict[str, int]()
         for move in (each for each in moves if not node_fault(leader.view, each.to_node_id)):
             each, job = leader.chores.find(move.from_node_id, move.volumes[0])
-            async with leader.holding(each.names):
-                await read_standbys(leader, job)
+            try:
+                async with leader.holding(each.names):
+                    await read_standbys(leader, job)
+            except errors.Unavailable:
+                continue  # the plan says so
             statuses = (e for e in leader.statuses() if e.source_node_id == move.from_node_id)
             equal_at |= {e.volume: e.equal_at_ns for e in statuses if e.volume in each.names}
         await leader.chores.plan()

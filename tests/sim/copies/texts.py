@@ -14,7 +14,7 @@ from covey.derived.known_copies import KnownCopies
 from covey.derived.lost_data import recover_advice, unconfirmed_restores
 from covey.derived.waits import why_waiting
 from covey.model.objects import Advice, Service, Task, Volume
-from covey.model.states import AdviceKind, VolumeState
+from covey.model.states import AdviceKind, VolumeFault, VolumeState
 from covey.wording.advice import advice_command
 from manager.store.view import BY_VOLUME, View
 from tests.sim.checkers import InvariantViolation
@@ -72,7 +72,7 @@ def hints_about(view: View, name: str) -> list[Hint]:
 
 
 def _other_advice(view: View, name: str) -> Iterator[Advice]:
-    """Yield what brings back no listed copy: an empty start, a move, a recovery that insists, or an unlisted backup."""
+    """Yield what brings back no listed copy: an empty start, a move, a forced recovery, unknown files or backups."""
     waits = filter(None, (why_waiting(view, each) for each in view.all(Task) if each.desired_state.wants_up))
     for advice in (each for wait in waits for each in wait.advice):
         if advice.kind is AdviceKind.MOVE and advice.volume == name:
@@ -84,6 +84,8 @@ def _other_advice(view: View, name: str) -> Iterator[Advice]:
     for volume in (each for each in view.find(Volume, BY_VOLUME, name) if each.state is VolumeState.IN_DOUBT):
         yield Advice(AdviceKind.RECOVER, node_id=volume.home)  # only the destination knows all its backups
     for volume in view.find(Volume, BY_VOLUME, name):
+        if volume.fault is VolumeFault.REPLACED and volume.state is not VolumeState.OLD:
+            yield Advice(AdviceKind.USE, volume=name, node_id=volume.home)
         if restores := unconfirmed_restores(view, volume):
             yield from (*restores, recover_advice(view, volume))
 

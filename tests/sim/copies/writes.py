@@ -261,8 +261,12 @@ class WriteChecker:
     def unnamed_writes(self) -> Iterable[str]:
         """Name the entries with writes that their service lacks, if no problem says that it lacks any."""
         for node, each in self._kept():
-            if Copy(each.name, "trash entry", node, each.rows) in self.turned_down:
-                continue  # "Which copy is the best" in the manual: replaced files raise no alarm
+            # "Which copy is the best" in the manual: replaced files raise no alarm, nor does a copy of data that is.
+            is_replaced = each.rows & self.released and each.rows.isdisjoint(
+                self.world.served_rows(each.name)
+            )
+            if is_replaced or Copy(each.name, "trash entry", node, each.rows) in self.turned_down:
+                continue
             if lacking := (each.rows & self._counted) - self.released - self.world.served_rows(each.name):
                 about = (text for text in self.world.problems() if self.world.is_about(text, each.name))
                 if not any("writes that it lacks" in text or "without its data" in text for text in about):
