@@ -103,7 +103,7 @@ class LogFiles:
 
     def _tail(self, tail: int) -> Iterator[OutputLine]:
         """The last `tail` lines. Reads more and more of the end until there are enough."""
-        window = CONTAINER_LOG_READ_BYTES
+        window = self._first_window(min(tail, sys.maxsize - 2) + 2)
         while True:
             skipped = max(0, self._place - window)
             # One more than needed: the first may be half a line.
@@ -112,7 +112,17 @@ class LogFiles:
             if skipped == 0 or len(newest) > tail:
                 yield from chain.from_iterable(list(newest)[-tail:])
                 return
-            window *= 4
+            window = window * 4 if window >= CONTAINER_LOG_READ_BYTES else CONTAINER_LOG_READ_BYTES
+
+    def _first_window(self, newlines: int) -> int:
+        """The size of the end that has so many newlines. A whole block if that has fewer, or a line in parts."""
+        fd, size = self._ranges[-1] if self._ranges else (-1, 0)
+        begin = max(0, size - CONTAINER_LOG_READ_BYTES)
+        block = os.pread(fd, size - begin, begin) if size else b""
+        before, *lines = block.rsplit(b"\n", newlines)
+        if len(lines) < newlines or b" stdout P" in block or b" stderr P" in block:
+            return CONTAINER_LOG_READ_BYTES
+        return len(block) - len(before)
 
     def _records(self, skip: int, *, cut: bool) -> Iterator[OutputLine]:
         """The history from the place `skip` on. If `cut`, that may be within a line."""

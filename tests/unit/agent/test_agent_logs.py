@@ -1,5 +1,6 @@
 import os
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -105,6 +106,20 @@ def test_last_words_without_a_newline_are_read(tmp_path: Path) -> None:
     assert read(path) == ["a", "result=42", "panic: x"]
     assert read(path, LogSelection(tail=1)) == ["panic: x"]
     assert read(path, LogSelection(no_stderr=True)) == ["a", "result=42"]
+
+
+def test_a_short_tail_parses_few_lines(tmp_path: Path) -> None:
+    (path := tmp_path / "log").write_bytes(b"".join(line(1, str(number)) for number in range(2000)))
+    with patch("agent.logs.log_files.parse", wraps=parse) as parsed:
+        assert read(path, LogSelection(tail=2)) == ["1998", "1999"]
+    assert parsed.call_count < 10
+
+
+def test_a_short_tail_has_the_beginning_of_a_line_that_others_have_interrupted(tmp_path: Path) -> None:
+    (path := tmp_path / "log").write_bytes(
+        line(1, "be", tag="P") + line(2, "x", "stderr") * 20 + line(3, "gun")
+    )
+    assert read(path, LogSelection(tail=1)) == ["begun"]
 
 
 def test_tail_counts_a_line_in_parts_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
