@@ -1,8 +1,9 @@
 """The rows that compare Covey with peers. The figures decide whether a row is among those that Covey wins."""
 
 import re
+import statistics
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from tests.bench.figures import COVEY, DOCKER, NOMAD, Benchmark, Figure, median, table_row
 
@@ -27,6 +28,11 @@ _OTHER_PEERS = {
     _ROUTES: (f"{COVEY}.*", "Traefik.*"),
     "test_image_speed.py": ("`covey image load`", "A registry.*"),
     "test_backup_speed.py": (COVEY, ".*`restic`.*"),
+}
+# Docker's reads of an aged node have too many rows. Each size has one for the reads of one object, and one for lists.
+_READS = {
+    "Docker's reads of one object": re.compile(r"`docker (inspect|logs|image inspect|service ps) .*`"),
+    "Docker's lists": re.compile(r"`docker (ps.*|info|images|\w+ ls|system df)`"),
 }
 _MORE_IS_BETTER = re.compile("per second|that succeed")  # all other rows with a peer are costs
 ROWS = (
@@ -152,7 +158,28 @@ def remaining_behind(benchmarks: Sequence[Benchmark], names: Mapping[str, str]) 
         and figure not in chosen
         and compared.side() == _BEHIND
     ]
-    return _table("", found, names) if found else ""
+    return _table("", _with_worst_reads(found), names) if found else ""
+
+
+def _with_worst_reads(rows: Sequence[Compared]) -> list[Compared]:
+    """Put in the place of each group of `_READS` the row in which Covey is furthest behind."""
+
+    def factor(row: Compared) -> float:
+        return statistics.median(row.ours.values) / statistics.median(row.peers[DOCKER].values)
+
+    groups = dict[tuple[str, object], list[Compared]]()
+    for place, row in enumerate(rows):
+        kinds = (
+            kind for kind, reads in _READS.items() if row.file == _AGED and reads.fullmatch(row.ours.row)
+        )
+        kind = next(kinds, "")
+        groups.setdefault((kind, row.ours.column if kind else place), []).append(row)
+    found = list[Compared]()
+    for (kind, _), group in groups.items():
+        row = max(group, key=factor) if kind else group[0]
+        words = f"{kind}, the worst of {len(group)}: {row.words}"
+        found.append(replace(row, words=words) if len(group) > 1 else row)
+    return found
 
 
 def _row_of(file: str, figure: Figure) -> Row:

@@ -122,7 +122,7 @@ SECTIONS = {
 }
 
 _INTRODUCTION = (
-    "This page has a summary, with every row in which Covey is behind, and the tables that other pages cite. "
+    "This page has a summary, with everything in which Covey is behind, and the tables that other pages cite. "
     "[performance.json](performance.json) has every measurement with its workload, and [Runs](#runs) says when each "
     "benchmark ran. [Where time and memory go](../explanation/architecture.md#where-time-and-memory-go) explains the "
     "figures. Unless a row says "
@@ -130,7 +130,8 @@ _INTRODUCTION = (
 )
 _REMAINING = (
     "Covey is also behind in these rows. The figures of an aged node are its CPU time, without the client's. The large "
-    "node has 300 services and 500 exited containers, and the small one a tenth of that."
+    "node has 300 services and 500 exited containers, and the small one a tenth of that. Of Docker's reads of one "
+    "object, and of its lists, only the one with the largest factor is shown."
 )
 _COMMANDS = """\
 ```

@@ -142,6 +142,23 @@ def test_every_row_in_which_covey_is_behind_is_shown_once_without_its_section() 
     assert page.count("0.50 s") == 1
 
 
+def test_the_worst_of_dockers_reads_stands_for_those_of_its_kind_and_size() -> None:
+    run = complete_run()
+    for command, size, ours, peer in (
+        ("ps --all", "large", 90, 30),
+        ("volume ls", "large", 8, 2),
+        ("volume ls", "small", 7, 2),
+        ("inspect NAME", "large", 6, 2),
+    ):
+        of_file(run, "test_aged_node.py").add(f"`docker {command}`", f"{COVEY}, {size}", "", ours)
+        of_file(run, "test_aged_node.py").add(f"`docker {command}`", f"{DOCKER}, {size}", "", peer)
+    assert re.findall(r"\| (.*) \| An aged node \|", pages.performance_page(run, "", ())) == [
+        "Docker's lists, the worst of 2: `docker volume ls` (large) | 8 | 2",
+        "`docker volume ls` (small) | 7 | 2",
+        "`docker inspect NAME` (large) | 6 | 2",
+    ]
+
+
 def test_tables_of_one_file_from_different_runs_are_told_apart() -> None:
     run = complete_run()
     run.benchmarks.append(
