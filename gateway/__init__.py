@@ -6,7 +6,7 @@ It is a process of its own, because such clients ask many times a second and mus
 * `docker_service`: puts together the parts for Docker's clients. Without a socket or port for them, none is imported.
 * `read_model`: the cluster's state in memory, kept from the managers' change feed.
 * `follower`: receives the feed, and makes sure that answers are as fresh as those of `covey`.
-* `kept_connection`: the connection to the manager that requests share.
+* `kept_connection`: the connections to the manager, the agent and coveyd that requests share.
 * `docker_api`: Docker's requests, filters and errors. The translation of objects into Docker's JSON is
   `covey.docker_json`, so that other programs can use it, too.
 * `builds`: the processes that build images for Docker's clients.

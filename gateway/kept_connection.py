@@ -1,9 +1,9 @@
-"""The connection to the manager on this host that requests share: making one costs more than most calls."""
+"""The connections to the processes of this host that requests share: making one costs more than most calls."""
 
 # shell: opens and closes channels
 
 from collections import Counter
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 
 from covey.client.cluster import ClusterClient, metadata_of
@@ -11,37 +11,38 @@ from covey.client.host import Host
 from covey.client.manager_connection import wait_for_manager
 from covey.wire.channel import Channel, connect_unix
 
-GATEWAY_CONNECTION_IDLE_MS = 5_000  # it ends before the first keepalive would wake both processes
+GATEWAY_CONNECTION_IDLE_MS = 120_000  # longer than clients pause between polls; then its keepalives end
 
 
-class KeptConnection:
-    """Lends one channel for as long as it is connected. Must be closed.
+class KeptChannel:
+    """Lends one channel to a `process` of this host for as long as it is connected. Must be closed.
 
-    A channel that is not connected is never lent again, as it may be pausing between attempts while the manager is
-    back. Calls that still use it go on: a manager that stops answers those that it has begun.
+    A channel that is not connected is never lent again, as it may be pausing between attempts while the process is
+    back. Calls that still use it go on: a process that stops answers those that it has begun.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, process: str) -> None:
+        self._process = process
         self._kept: Channel | None = None
         self._users = Counter[Channel]()
 
     @property
     def is_connected(self) -> bool:
-        """Whether a manager is at the other end now."""
+        """Whether the process is at the other end now."""
         return self._kept is not None and self._kept.is_connected
 
     @asynccontextmanager
-    async def connect(self, host: Host) -> AsyncIterator[ClusterClient]:
-        """Like `covey.client.connect`. `host` is this host, with the caller for whom the manager is asked."""
+    async def lend(self, host: Host, prepare: Callable[[], Awaitable[None]]) -> AsyncIterator[Channel]:
+        """Yield the channel. Before a new one is made, `prepare` waits for the process, or says why there is none."""
         channel = self._kept
         if channel is None or not channel.is_connected:
-            await wait_for_manager(host)
-            channel = connect_unix(host.manager_socket, idle_ms=GATEWAY_CONNECTION_IDLE_MS)
+            await prepare()
+            channel = connect_unix(host.sockets[self._process], idle_ms=GATEWAY_CONNECTION_IDLE_MS)
         before, self._kept = self._kept, channel
         self._users[channel] += 1
         try:
             await self._close_if_unused(before)
-            yield ClusterClient(channel.with_metadata(metadata_of(host)))
+            yield channel
         finally:
             self._users -= Counter([channel])
             if channel is self._kept and not channel.is_connected:
@@ -56,3 +57,30 @@ class KeptConnection:
     async def _close_if_unused(self, channel: Channel | None) -> None:
         if channel is not None and channel is not self._kept and channel not in self._users:
             await channel.close()
+
+
+class KeptConnection(KeptChannel):
+    """The connection to the manager."""
+
+    def __init__(self) -> None:
+        super().__init__("manager")
+
+    @asynccontextmanager
+    async def connect(self, host: Host) -> AsyncIterator[ClusterClient]:
+        """Like `covey.client.connect`. `host` is this host, with the caller for whom the manager is asked."""
+        async with self.lend(host, lambda: wait_for_manager(host)) as channel:
+            yield ClusterClient(channel.with_metadata(metadata_of(host)))
+
+
+class HostConnections:
+    """The connections to all processes of this host. The one to the `manager` is closed by whoever has made it."""
+
+    def __init__(self, manager: KeptConnection) -> None:
+        self.manager = manager
+        self.agent = KeptChannel("agent")
+        self.daemon = KeptChannel("coveyd")
+
+    async def close(self) -> None:
+        """End the connections to the agent and to coveyd."""
+        await self.agent.close()
+        await self.daemon.close()

@@ -113,15 +113,20 @@ class DaemonServer:
     async def info(self, request: node_pb2.InfoRequest, caller: Caller) -> node_pb2.InfoResponse:
         """Return the state of this host and of its processes."""
         node_id, cluster_id, role = self._ids()
-        member = self._daemon.known
-        known = member[0] if member else None
-        return node_pb2.InfoResponse(
-            version=VERSION,
-            feature_level=FEATURE_LEVEL,
+        brief = node_pb2.InfoResponse(
             node_id=node_id,
             cluster_id=cluster_id,
-            node_name=self._daemon.settings.node_name,
             role=types_pb2.NodeRole.Name(role),
+            locked=self._daemon.locked is not None and bool(self._daemon.problem),
+        )
+        if request.brief and node_id:
+            return brief
+        member = self._daemon.known
+        known = member[0] if member else None
+        info = node_pb2.InfoResponse(
+            version=VERSION,
+            feature_level=FEATURE_LEVEL,
+            node_name=self._daemon.settings.node_name,
             managers=known.managers if known else (),
             advertise_address=known.advertise_address if known else "",
             processes=[_process(child) for child in self._daemon.processes.children()],
@@ -134,9 +139,10 @@ class DaemonServer:
             data_address=known.data_address if known else "",
             local_data_address=known.local_data_address if known else "",
             join_refusal=node_config(self._daemon.settings, *member).join_refusal if member else "",
-            locked=self._daemon.locked is not None and bool(self._daemon.problem),
             lock_notes=self._daemon.lock_notes,
         )
+        info.MergeFrom(brief)
+        return info
 
     async def force_new_cluster(
         self, request: node_pb2.ForceNewClusterRequest, caller: Caller

@@ -92,7 +92,7 @@ class ArchiveOperations:
         tasks, runtime = self._node.tasks, self._runtime
         if owner_id := self._node.owner_of(task_id):
             open_root = partial(runtime.kept.open_files, owner_id, writable=writable)
-            facts = await runtime.kept.describe(owner_id)
+            facts = (await runtime.kept.describe([owner_id]))[owner_id]
         else:
             open_root = partial(runtime.open_files, task_id)
             facts = (await runtime.describe([task_id])).get(task_id, ContainerFacts())

@@ -34,7 +34,7 @@ from covey.v1.containers_pb2 import (
     ContainerPhase,
     HealthResult,
 )
-from covey.wire.codec import to_message
+from covey.wire.codec import message_fields, to_message
 
 _PHASES = {
     ContainerState.CREATED: ContainerPhase.CONTAINER_PHASE_CREATED,
@@ -57,8 +57,8 @@ class ContainerDescriber:
         user = revision.spec.task.container.user
         details = ContainerDetails(
             id=container.id,
-            task=to_message(replace(record.task, status=record.status), objects_pb2.Task),
-            revision=to_message(revision, objects_pb2.Revision),
+            task=message_fields(replace(record.task, status=record.status)),
+            revision=message_fields(revision),
             phase=_PHASES[container.state],
             pid=container.pid if container.exit is None else 0,
             image_id=facts.image_id or (record.image.id if record.image is not None else ""),

@@ -4,7 +4,7 @@
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, Container, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Coroutine, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from typing import Any
 
@@ -23,7 +23,7 @@ from covey.io.waiting import Poll, within
 from covey.model.containers.container_lifecycle import check_request
 from covey.model.containers.signals import signal_number
 from covey.model.networks.predefined import BRIDGE
-from covey.model.objects import Network, Task
+from covey.model.objects import Network
 from covey.model.one_offs import OneOffState
 from covey.model.specs import NetworkSpec
 from covey.v1 import objects_pb2
@@ -75,9 +75,16 @@ class ContainerOperations:
         """Describe the containers that a call asks for: a few at a time, so that other work goes on."""
         runtime, records, asked = self._node.runtime, self._node.tasks.records, call.request.list_containers
         sizes, most = asked.sizes, CONTAINERS_PER_MESSAGE
-        observed = {each.id: each for each in await runtime.list()}
+        named = self._named(call)
+        observed = {each.id: each for each in await runtime.list(each.task.id for each in named)}
         running = {id: each for id, each in observed.items() if each.state is ContainerState.RUNNING}
-        selected, kept = self._select(call, running), runtime.kept.containers
+        if asked.active_only:
+            named = [
+                each
+                for each in named
+                if each.task.id in running or (each.one_off and self._may_restart(each))
+            ]
+        selected, kept = [each.task for each in named], runtime.kept.containers
         wanted = sorted(each.id for each in selected if each.id in observed and each.service_id not in kept)
         owners = sorted({each.service_id for each in selected} & kept.keys())
         if call.task_id and not (wanted or owners):
@@ -96,31 +103,23 @@ class ContainerOperations:
                 if (record := records.get(each.id)) is not None  # it may have gone meanwhile
             )
         for start in range(0, len(owners), most):
-            ids = (id for id in owners[start : start + most] if id in runtime.kept.containers)
-            yield await self._one_offs({id: await runtime.kept.describe(id, sizes=sizes) for id in ids})
+            ids = [id for id in owners[start : start + most] if id in runtime.kept.containers]
+            yield await self._one_offs(await runtime.kept.describe(ids, sizes=sizes))
 
-    def _select(self, call: ReceivedCall, running: Container[str]) -> Sequence[Task]:
-        """Every request looks at every task here, so the cheapest conditions come first."""
-        asked, task_id = call.request.list_containers, call.task_id
-        found: Iterable[TaskRecord] = self._node.tasks.records.values()
-        if task_id:
-            found = [each for each in found if each.task.id == task_id]
-        if names := tuple(asked.names):
-            ids = tuple(name.rpartition(".")[2] for name in names)  # a task's name ends with its id
-            kept = self._node.runtime.kept.containers
-            found = [
-                each
-                for each in found
-                if each.task.id.startswith(ids)
-                or ((each.one_off or each.task.service_id in kept) and self._is_named(each, names))
-            ]
-        if asked.active_only:
-            found = [
-                each
-                for each in found
-                if each.task.id in running or (each.one_off and self._may_restart(each))
-            ]
-        return [each.task for each in found]
+    def _named(self, call: ReceivedCall) -> Sequence[TaskRecord]:
+        """A search by name looks at every task here, so the cheapest conditions come first."""
+        records, kept = self._node.tasks.records, self._node.runtime.kept.containers
+        if task_id := call.task_id:
+            records = {task_id: records[task_id]} if task_id in records else {}
+        if not (names := tuple(call.request.list_containers.names)):
+            return tuple(records.values())
+        ids = tuple(name.rpartition(".")[2] for name in names)  # a task's name ends with its id
+        return [
+            each
+            for id, each in records.items()
+            if id.startswith(ids)
+            or ((each.one_off or each.task.service_id in kept) and self._is_named(each, names))
+        ]
 
     def _is_named(self, one_off: TaskRecord, names: tuple[str, ...]) -> bool:
         revision = self._node.tasks.revision_of(one_off)
@@ -131,9 +130,11 @@ class ContainerOperations:
         return revision is not None and is_restarting(record, revision.spec, None)
 
     async def _one_offs(self, facts: Mapping[str, ContainerFacts]) -> NodeCallResponse:
-        containers = {each.id: each for each in await self._node.runtime.list()}
         kept, records = self._node.runtime.kept.containers, self._node.tasks.records.values()
-        runs = runs_by_owner(each for each in records if each.task.service_id in facts)
+        runs = runs_by_owner(each for each in records if each.one_off and each.task.service_id in facts)
+        ids = [each[-1].task.id for each in runs.values()]
+        ids += [last.container_id for id in facts if id in kept and (last := kept[id].last_run)]
+        containers = {each.id: each for each in await self._node.runtime.list(ids)}
         return self._answer(
             self._describer.of_one_off(kept[id], runs[id][-1], containers, each)
             for id, each in facts.items()
@@ -141,12 +142,14 @@ class ContainerOperations:
         )
 
     def _answer(self, containers: Iterable[ContainerDetails]) -> NodeCallResponse:
-        answer = NodeCallResponse(containers=ContainerList(containers=containers))
+        answer = NodeCallResponse(containers=ContainerList())
+        answer.containers.containers.extend(containers)  # a list of its own would be copied once more
         bridge = Network(
             BRIDGE, spec=NetworkSpec(BRIDGE, driver=BRIDGE), subnets=self._node.networks.gateway_subnets()
         )
+        network = to_message(bridge, objects_pb2.Network)
         for each in answer.containers.containers:
-            each.networks.append(to_message(bridge, objects_pb2.Network))
+            each.networks.append(network)
             each.log_path = str(self._node.runtime.log_path(each.id))
             each.gateway_addresses.extend(self._node.networks.gateway_addresses(each.id))
         return answer
@@ -235,7 +238,7 @@ class ContainerOperations:
         container = await self._find(call)
         exit = await self._node.runtime.wait(container.id)
         while call.request.wait_container.removed:
-            if container.id not in (each.id for each in await self._node.runtime.list()):
+            if not await self._node.runtime.list([container.id]):
                 break
             await asyncio.sleep(CONTAINER_REMOVAL_CHECK_S)
         yield _exited(exit)
@@ -289,10 +292,8 @@ class ContainerOperations:
         return container
 
     async def _find(self, call: ReceivedCall) -> ObservedContainer:
-        task_id = call.task_id
-        for each in await self._node.runtime.list():
-            if each.id == task_id:
-                return each
+        if found := await self._node.runtime.list([call.task_id]):
+            return found[0]
         raise NotFound(f"task {call.task_id} has no container on this node")
 
     # --- logs and events -------------------------------------------------------------------------------

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import time
 from collections import Counter
-from collections.abc import AsyncGenerator, Collection, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Collection, Iterable, Mapping, Sequence
 
 import msgspec
 
@@ -22,6 +22,7 @@ from agent.images.selection import (
     is_tagged,
     other_names,
     registry_digests,
+    with_keys,
 )
 from covey.errors import FailedPrecondition, NotFound
 from covey.io import call_errors
@@ -84,22 +85,25 @@ class ImageOperations:
         asked = call.request.list_images
         if asked.ids_only:
             found = ImageList(ids=[each.id for each in (await self._node.images.list()).images])
-        elif tags := {parse(each).pull_name for each in asked.tags}:
-            tagged = [
-                each for each in (await self._node.images.list()).images if not tags.isdisjoint(each.names)
-            ]
-            found = ImageList(images=[await self._details(each, ()) for each in tagged])
+        elif keys := {*asked.keys, *(parse(each).pull_name for each in asked.tags)}:
+            chosen = with_keys((await self._node.images.list()).images, keys)
+            found = ImageList(images=[await self._details(each, ()) for each in chosen])
         else:
-            found = await self._all_images()
+            found = await self._all_images(brief=asked.brief)
         yield NodeCallResponse(images=found)
 
-    async def _all_images(self) -> ImageList:
-        contents = await self._node.collector.look()
+    async def _all_images(self, *, brief: bool) -> ImageList:
+        contents = await (self._node.images.list() if brief else self._node.collector.look())
         owners = Counter(layer for image in contents.images for layer in image.layers)
-        tasks = self._tasks_by_image(contents.images)
-        images = await asyncio.gather(
-            *(self._details(each, tasks[each.id], owners) for each in contents.images)
-        )
+        tasks = {} if brief else self._tasks_by_image(contents.images)
+
+        def details(image: PresentImage) -> Awaitable[Image]:
+            return self._details(image, tasks.get(image.id, ()), owners)
+
+        # Only those that take a program get a task, which costs more than the rest.
+        unread = [each for each in contents.images if each.id not in self._configurations]
+        read = {each.id: each for each in await asyncio.gather(*map(details, unread))}
+        images = [read.get(each.id) or await details(each) for each in contents.images]
         return ImageList(images=images, bytes=sum(layer.bytes for layer in owners))
 
     async def pull_image(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:

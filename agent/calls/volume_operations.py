@@ -85,6 +85,11 @@ class VolumeOperations:
         found = [each for each in await self._volumes.list() if request.name in ("", each.name)]
         if request.name and not found:
             raise NotFound(f"there is no volume {request.name} on this node")
+        if request.brief:
+            yield NodeCallResponse(
+                volumes=VolumeList(volumes=[self._message(each, {}, ()) for each in found])
+            )
+            return
         names = [each.name for each in found]
         sizes: Mapping[str, int] = {}
         if request.sizes:

@@ -2,10 +2,11 @@
 
 import hashlib
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from covey.errors import InvalidArgument, NotFound
+from covey.model.cluster_images import split_keys
 from covey.model.images.reference import parse
 
 from .images import PresentImage
@@ -40,6 +41,18 @@ def find_image(images: Iterable[PresentImage], wanted: str) -> FoundImage:
     if len(found) > 1:
         raise InvalidArgument(f"image {wanted} is ambiguous ({len(found)} matches found); use more of its id")
     return FoundImage(found[0])
+
+
+def with_keys(images: Iterable[PresentImage], keys: Collection[str]) -> Sequence[PresentImage]:
+    """Select the images that `search_keys` find."""
+    tags, digests = split_keys(keys)
+
+    def has_digest(image: PresentImage) -> bool:
+        named = (name.partition("@")[2] for name in image.names)
+        own = (f"sha256:{image.id}", image.digest, *named, *(digest for _, digest in image.pulls))
+        return any(each.startswith(digests) for each in own)
+
+    return [each for each in images if not tags.isdisjoint(each.names) or (digests and has_digest(each))]
 
 
 def all_names(image: PresentImage) -> Sequence[str]:

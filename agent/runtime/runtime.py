@@ -1,7 +1,7 @@
 """The interface of container runtimes: `Container`, `Runtime`, and what they return."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from enum import IntEnum, StrEnum
 from pathlib import Path
@@ -166,6 +166,7 @@ class ContainerFacts(Struct, frozen=True):
     Times are UTC in nanoseconds; 0 means that it has not come to that, or that nobody saw when. `mounts` has those that
     every container has, too. `labels` and the fields after it are those of `Container`; an older release did not keep
     them. `written_bytes` are in its own layer, and `total_bytes` with its image; they are only measured if asked for.
+    `layers` are the directories of its image.
     """
 
     created_ns: int = 0
@@ -185,6 +186,7 @@ class ContainerFacts(Struct, frozen=True):
     written_bytes: int = 0
     total_bytes: int = 0
     log_origin: LogOrigin | None = None
+    layers: tuple[str, ...] = ()
 
 
 class ExecResult(Struct, frozen=True, gc=False):
@@ -331,8 +333,10 @@ class KeptFiles(Protocol):
         """Give an owner the containers that an earlier release has made for it. It keeps the files of the last one."""
         ...
 
-    async def describe(self, owner_id: str, *, sizes: bool = False) -> ContainerFacts:
-        """As `Runtime.describe`, with the time of the first creation, and those of the last run."""
+    async def describe(
+        self, owner_ids: Sequence[str], *, sizes: bool = False
+    ) -> Mapping[str, ContainerFacts]:
+        """As `Runtime.describe`, with the time of the first creation, and those of the last run. Raises `NotFound`."""
         ...
 
     def logs(self, owner_id: str) -> Mapping[str, Path]:
@@ -508,8 +512,8 @@ class Runtime(Protocol):
         """Say what `remove` would do with the anonymous volumes of these containers."""
         ...
 
-    async def list(self) -> Sequence[ObservedContainer]:
-        """All containers of this runtime, ordered by id."""
+    async def list(self, ids: Iterable[str] | None = None) -> Sequence[ObservedContainer]:
+        """All containers of this runtime, or those of `ids` that it has, ordered by id."""
         ...
 
     async def describe(

@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Collection, Sequence
 from contextlib import aclosing, asynccontextmanager
 
 from covey import limits
@@ -53,10 +53,15 @@ class ClusterImages:
         """List the images that have a name or are referred to."""
         return await self.list_tagged(())
 
-    async def list_tagged(self, tags: Sequence[str]) -> tuple[ListedImage, ...]:
-        """As `list`, but if there are `tags`, managers may leave out the images without them."""
-        answers = await self._list(pb.ListClusterImagesRequest(tags=tags))
-        return tuple(from_message(each.image, ListedImage) for each in answers)
+    async def list_tagged(
+        self, tags: Sequence[str], *, keys: Collection[str] = (), brief: bool = False
+    ) -> tuple[ListedImage, ...]:
+        """As `list`, but managers may leave out what is not asked for: see `ListClusterImagesRequest`."""
+        answers = await self._list(pb.ListClusterImagesRequest(tags=tags, keys=keys, brief=brief))
+        return (
+            *(from_message(each.image, ListedImage) for each in answers if each.HasField("image")),
+            *(ListedImage(from_message(image, ClusterImage)) for each in answers for image in each.images),
+        )
 
     async def config_digests(self) -> set[str]:
         """Return the ids by which Docker's clients know the images of `list`."""

@@ -285,9 +285,9 @@ class DaemonClient:
         request = pb.LeaveRequest(force=force)
         await self._channel.call(NodeDaemonService.leave, request, timeout_s=limits.membership_timeout_s)
 
-    async def info(self) -> DaemonInfo:
-        """Return the state of coveyd and of this node."""
-        answer = await self._channel.call(NodeDaemonService.info, pb.InfoRequest())
+    async def info(self, *, brief: bool = False) -> DaemonInfo:
+        """Return the state of coveyd and of this node. For `brief`, see `InfoRequest`."""
+        answer = await self._channel.call(NodeDaemonService.info, pb.InfoRequest(brief=brief))
         return from_message(answer, DaemonInfo)
 
 

@@ -2,8 +2,11 @@
 
 from collections.abc import Iterable
 from enum import IntEnum
+from typing import Any
 
+from google.protobuf.message import Message
 from msgspec import field
+from msgspec.structs import replace
 
 from covey.model.objects import Endpoint, Network, Part, Revision, Task
 from covey.model.specs import HealthCheck
@@ -95,8 +98,26 @@ class NodeContainer(Part, frozen=True):
 
 
 def node_containers(details: Iterable[ContainerDetails]) -> list[NodeContainer]:
-    """Translate what the agent has sent."""
-    return [from_message(each, NodeContainer) for each in details]
+    """Translate what the agent has sent. Revisions and networks are most of it, so equal ones are translated once."""
+    known = dict[tuple[type[Part], bytes], Any]()
+
+    def shared(message: Message, kind: type[Part]) -> Any:
+        if (key := (kind, message.SerializeToString())) not in known:
+            known[key] = from_message(message, kind)
+        return known[key]
+
+    def translate(container: ContainerDetails) -> NodeContainer:
+        rest = ContainerDetails()
+        rest.CopyFrom(container)
+        rest.ClearField("revision")
+        rest.ClearField("networks")
+        return replace(
+            from_message(rest, NodeContainer),
+            revision=shared(container.revision, Revision),
+            networks=tuple(shared(each, Network) for each in container.networks),
+        )
+
+    return [translate(each) for each in details]
 
 
 def log_request(task_id: str, options: LogOptions, until_ns: int = 0) -> NodeCallRequest:

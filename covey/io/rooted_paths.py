@@ -116,8 +116,11 @@ def _walk_below(root: int, path: bytes, links_left: int) -> int:
 
 def mount_id(file: int) -> bytes:
     """Return the id of the mount that an open file is on. Bind mounts have their own, unlike device numbers."""
-    with open(f"/proc/self/fdinfo/{file}", "rb") as about:
-        return about.read().partition(b"mnt_id:")[2].partition(b"\n")[0]
+    about = os.open(f"/proc/self/fdinfo/{file}", os.O_RDONLY)  # a file object takes twice the system calls
+    try:
+        return os.read(about, 256).partition(b"mnt_id:")[2].partition(b"\n")[0]  # it is the third line
+    finally:
+        os.close(about)
 
 
 def is_of_kernel(file: int) -> bool:

@@ -8,6 +8,7 @@ the name was removed, an update warns, and the service keeps its image.
 
 import re
 from collections.abc import Collection, Iterable
+from contextlib import suppress
 
 from msgspec import Struct
 
@@ -86,6 +87,20 @@ def as_tags(*texts: str) -> tuple[str, ...]:
         return () if any(map(_ID.fullmatch, texts)) else tuple(map(image_name, texts))
     except InvalidArgument:
         return ()
+
+
+def search_keys(text: str) -> set[str]:
+    """Return what finds every image that a text may mean: its tag in full, and the digits of an id or a digest."""
+    keys = {match[1]} if (match := _ID.fullmatch(text.rpartition("@")[2])) else set[str]()
+    with suppress(InvalidArgument):
+        if not (reference := parse(text)).digest:
+            keys.add(reference.pull_name)
+    return keys
+
+
+def split_keys(keys: Collection[str]) -> tuple[set[str], tuple[str, ...]]:
+    """Return the tags among `search_keys`, and the beginnings of digests."""
+    return {each for each in keys if ":" in each}, tuple(f"sha256:{each}" for each in keys if ":" not in each)
 
 
 def is_pinned_name(text: str) -> bool:

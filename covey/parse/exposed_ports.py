@@ -1,6 +1,7 @@
 """The ports that an image exposes, in the one form that Docker's clients read."""
 
 import re
+from collections import defaultdict
 from collections.abc import Iterable
 
 _PORTS = re.compile(r"(?:.*:)?([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/([a-z]*))?")
@@ -20,7 +21,7 @@ def single_ports(words: Iterable[str]) -> list[str]:
     each port is visited once, and only real protocols have ranges.
     """
     found = dict[str, None]()
-    seen = {protocol: bytearray(_LAST_PORT + 1) for protocol in _PROTOCOLS}
+    seen = defaultdict[str, bytearray](lambda: bytearray(_LAST_PORT + 1))
     for word in words:
         if named := _range(word):
             port, last, protocol = named

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from covey.v1 import objects_pb2 as covey_dot_v1_dot_objects__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1d\x63ovey/v1/cluster_images.proto\x12\x08\x63ovey.v1\x1a\x16\x63ovey/v1/objects.proto\"?\n\x0bImageHolder\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x11\n\tavailable\x18\x03 \x01(\x08\"\x7f\n\x0bListedImage\x12%\n\x05image\x18\x01 \x01(\x0b\x32\x16.covey.v1.ClusterImage\x12&\n\x07holders\x18\x02 \x03(\x0b\x32\x15.covey.v1.ImageHolder\x12\x10\n\x08services\x18\x03 \x03(\t\x12\x0f\n\x07problem\x18\x04 \x01(\t\"I\n\x18ListClusterImagesRequest\x12\r\n\x05image\x18\x01 \x01(\t\x12\x0c\n\x04tags\x18\x02 \x03(\t\x12\x10\n\x08ids_only\x18\x03 \x01(\x08\"Y\n\x19ListClusterImagesResponse\x12$\n\x05image\x18\x01 \x01(\x0b\x32\x15.covey.v1.ListedImage\x12\x16\n\x0e\x63onfig_digests\x18\x02 \x03(\t\"^\n\x15\x42\x65ginImageLoadRequest\x12%\n\x05image\x18\x01 \x01(\x0b\x32\x16.covey.v1.ClusterImage\x12\r\n\x05\x61void\x18\x02 \x03(\t\x12\x0f\n\x07node_id\x18\x03 \x01(\t\")\n\x16\x42\x65ginImageLoadResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\"H\n\x16\x46inishImageLoadRequest\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\r\n\x05names\x18\x03 \x03(\t\"?\n\x17\x46inishImageLoadResponse\x12$\n\x05image\x18\x01 \x01(\x0b\x32\x15.covey.v1.ListedImage\".\n\x0fTagImageRequest\x12\r\n\x05image\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"\x12\n\x10TagImageResponse\"D\n\x11UntagImageRequest\x12\r\n\x05image\x18\x01 \x01(\t\x12\r\n\x05\x66orce\x18\x02 \x01(\x08\x12\x11\n\tif_unused\x18\x03 \x01(\x08\"Z\n\x12UntagImageResponse\x12\r\n\x05names\x18\x01 \x03(\t\x12\x0e\n\x06\x64igest\x18\x02 \x01(\t\x12\x10\n\x08services\x18\x03 \x03(\t\x12\x13\n\x0bother_names\x18\x04 \x03(\t\"=\n\x16RecordImagePushRequest\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x13\n\x0brepo_digest\x18\x02 \x01(\t\"\x19\n\x17RecordImagePushResponse\"Q\n\x14ReadImageBlobRequest\x12\x14\n\x0cimage_digest\x18\x01 \x01(\t\x12\x13\n\x0b\x62lob_digest\x18\x02 \x01(\t\x12\x0e\n\x06offset\x18\x03 \x01(\x03\"%\n\x15ReadImageBlobResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\"\x17\n\x15ListHeldImagesRequest\"?\n\x16ListHeldImagesResponse\x12%\n\x05image\x18\x01 \x01(\x0b\x32\x16.covey.v1.ClusterImage\"G\n\x12ReportBlobsRequest\x12\x0c\n\x04lost\x18\x01 \x03(\t\x12\x0f\n\x07present\x18\x02 \x03(\t\x12\x12\n\ndisk_short\x18\x03 \x01(\x08\")\n\x13ReportBlobsResponse\x12\x12\n\nholds_more\x18\x01 \x01(\x08\x32\xf7\x05\n\rClusterImages\x12^\n\x11ListClusterImages\x12\".covey.v1.ListClusterImagesRequest\x1a#.covey.v1.ListClusterImagesResponse0\x01\x12S\n\x0e\x42\x65ginImageLoad\x12\x1f.covey.v1.BeginImageLoadRequest\x1a .covey.v1.BeginImageLoadResponse\x12V\n\x0f\x46inishImageLoad\x12 .covey.v1.FinishImageLoadRequest\x1a!.covey.v1.FinishImageLoadResponse\x12\x41\n\x08TagImage\x12\x19.covey.v1.TagImageRequest\x1a\x1a.covey.v1.TagImageResponse\x12G\n\nUntagImage\x12\x1b.covey.v1.UntagImageRequest\x1a\x1c.covey.v1.UntagImageResponse\x12V\n\x0fRecordImagePush\x12 .covey.v1.RecordImagePushRequest\x1a!.covey.v1.RecordImagePushResponse\x12R\n\rReadImageBlob\x12\x1e.covey.v1.ReadImageBlobRequest\x1a\x1f.covey.v1.ReadImageBlobResponse0\x01\x12U\n\x0eListHeldImages\x12\x1f.covey.v1.ListHeldImagesRequest\x1a .covey.v1.ListHeldImagesResponse0\x01\x12J\n\x0bReportBlobs\x12\x1c.covey.v1.ReportBlobsRequest\x1a\x1d.covey.v1.ReportBlobsResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1d\x63ovey/v1/cluster_images.proto\x12\x08\x63ovey.v1\x1a\x16\x63ovey/v1/objects.proto\"?\n\x0bImageHolder\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x11\n\tavailable\x18\x03 \x01(\x08\"\x7f\n\x0bListedImage\x12%\n\x05image\x18\x01 \x01(\x0b\x32\x16.covey.v1.ClusterImage\x12&\n\x07holders\x18\x02 \x03(\x0b\x32\x15.covey.v1.ImageHolder\x12\x10\n\x08services\x18\x03 \x03(\t\x12\x0f\n\x07problem\x18\x04 \x01(\t\"f\n\x18ListClusterImagesRequest\x12\r\n\x05image\x18\x01 \x01(\t\x12\x0c\n\x04tags\x18\x02 \x03(\t\x12\x10\n\x08ids_only\x18\x03 \x01(\x08\x12\x0c\n\x04keys\x18\x04 \x03(\t\x12\r\n\x05\x62rief\x18\x05 \x01(\x08\"\x81\x01\n\x19ListClusterImagesResponse\x12$\n\x05image\x18\x01 \x01(\x0b\x32\x15.covey.v1.ListedImage\x12\x16\n\x0e\x63onfig_digests\x18\x02 \x03(\t\x12&\n\x06images\x18\x03 \x03(\x0b\x32\x16.covey.v1.ClusterImage\"^\n\x15\x42\x65ginImageLoadRequest\x12%\n\x05image\x18\x01 \x01(\x0b\x32\x16.covey.v1.ClusterImage\x12\r\n\x05\x61void\x18\x02 \x03(\t\x12\x0f\n\x07node_id\x18\x03 \x01(\t\")\n\x16\x42\x65ginImageLoadResponse\x12\x0f\n\x07node_id\x18\x01 \x01(\t\"H\n\x16\x46inishImageLoadRequest\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\r\n\x05names\x18\x03 \x03(\t\"?\n\x17\x46inishImageLoadResponse\x12$\n\x05image\x18\x01 \x01(\x0b\x32\x15.covey.v1.ListedImage\".\n\x0fTagImageRequest\x12\r\n\x05image\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"\x12\n\x10TagImageResponse\"D\n\x11UntagImageRequest\x12\r\n\x05image\x18\x01 \x01(\t\x12\r\n\x05\x66orce\x18\x02 \x01(\x08\x12\x11\n\tif_unused\x18\x03 \x01(\x08\"Z\n\x12UntagImageResponse\x12\r\n\x05names\x18\x01 \x03(\t\x12\x0e\n\x06\x64igest\x18\x02 \x01(\t\x12\x10\n\x08services\x18\x03 \x03(\t\x12\x13\n\x0bother_names\x18\x04 \x03(\t\"=\n\x16RecordImagePushRequest\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x13\n\x0brepo_digest\x18\x02 \x01(\t\"\x19\n\x17RecordImagePushResponse\"Q\n\x14ReadImageBlobRequest\x12\x14\n\x0cimage_digest\x18\x01 \x01(\t\x12\x13\n\x0b\x62lob_digest\x18\x02 \x01(\t\x12\x0e\n\x06offset\x18\x03 \x01(\x03\"%\n\x15ReadImageBlobResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\"\x17\n\x15ListHeldImagesRequest\"?\n\x16ListHeldImagesResponse\x12%\n\x05image\x18\x01 \x01(\x0b\x32\x16.covey.v1.ClusterImage\"G\n\x12ReportBlobsRequest\x12\x0c\n\x04lost\x18\x01 \x03(\t\x12\x0f\n\x07present\x18\x02 \x03(\t\x12\x12\n\ndisk_short\x18\x03 \x01(\x08\")\n\x13ReportBlobsResponse\x12\x12\n\nholds_more\x18\x01 \x01(\x08\x32\xf7\x05\n\rClusterImages\x12^\n\x11ListClusterImages\x12\".covey.v1.ListClusterImagesRequest\x1a#.covey.v1.ListClusterImagesResponse0\x01\x12S\n\x0e\x42\x65ginImageLoad\x12\x1f.covey.v1.BeginImageLoadRequest\x1a .covey.v1.BeginImageLoadResponse\x12V\n\x0f\x46inishImageLoad\x12 .covey.v1.FinishImageLoadRequest\x1a!.covey.v1.FinishImageLoadResponse\x12\x41\n\x08TagImage\x12\x19.covey.v1.TagImageRequest\x1a\x1a.covey.v1.TagImageResponse\x12G\n\nUntagImage\x12\x1b.covey.v1.UntagImageRequest\x1a\x1c.covey.v1.UntagImageResponse\x12V\n\x0fRecordImagePush\x12 .covey.v1.RecordImagePushRequest\x1a!.covey.v1.RecordImagePushResponse\x12R\n\rReadImageBlob\x12\x1e.covey.v1.ReadImageBlobRequest\x1a\x1f.covey.v1.ReadImageBlobResponse0\x01\x12U\n\x0eListHeldImages\x12\x1f.covey.v1.ListHeldImagesRequest\x1a .covey.v1.ListHeldImagesResponse0\x01\x12J\n\x0bReportBlobs\x12\x1c.covey.v1.ReportBlobsRequest\x1a\x1d.covey.v1.ReportBlobsResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -37,41 +37,41 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_LISTEDIMAGE']._serialized_start=132
   _globals['_LISTEDIMAGE']._serialized_end=259
   _globals['_LISTCLUSTERIMAGESREQUEST']._serialized_start=261
-  _globals['_LISTCLUSTERIMAGESREQUEST']._serialized_end=334
-  _globals['_LISTCLUSTERIMAGESRESPONSE']._serialized_start=336
-  _globals['_LISTCLUSTERIMAGESRESPONSE']._serialized_end=425
-  _globals['_BEGINIMAGELOADREQUEST']._serialized_start=427
-  _globals['_BEGINIMAGELOADREQUEST']._serialized_end=521
-  _globals['_BEGINIMAGELOADRESPONSE']._serialized_start=523
-  _globals['_BEGINIMAGELOADRESPONSE']._serialized_end=564
-  _globals['_FINISHIMAGELOADREQUEST']._serialized_start=566
-  _globals['_FINISHIMAGELOADREQUEST']._serialized_end=638
-  _globals['_FINISHIMAGELOADRESPONSE']._serialized_start=640
-  _globals['_FINISHIMAGELOADRESPONSE']._serialized_end=703
-  _globals['_TAGIMAGEREQUEST']._serialized_start=705
-  _globals['_TAGIMAGEREQUEST']._serialized_end=751
-  _globals['_TAGIMAGERESPONSE']._serialized_start=753
-  _globals['_TAGIMAGERESPONSE']._serialized_end=771
-  _globals['_UNTAGIMAGEREQUEST']._serialized_start=773
-  _globals['_UNTAGIMAGEREQUEST']._serialized_end=841
-  _globals['_UNTAGIMAGERESPONSE']._serialized_start=843
-  _globals['_UNTAGIMAGERESPONSE']._serialized_end=933
-  _globals['_RECORDIMAGEPUSHREQUEST']._serialized_start=935
-  _globals['_RECORDIMAGEPUSHREQUEST']._serialized_end=996
-  _globals['_RECORDIMAGEPUSHRESPONSE']._serialized_start=998
-  _globals['_RECORDIMAGEPUSHRESPONSE']._serialized_end=1023
-  _globals['_READIMAGEBLOBREQUEST']._serialized_start=1025
-  _globals['_READIMAGEBLOBREQUEST']._serialized_end=1106
-  _globals['_READIMAGEBLOBRESPONSE']._serialized_start=1108
-  _globals['_READIMAGEBLOBRESPONSE']._serialized_end=1145
-  _globals['_LISTHELDIMAGESREQUEST']._serialized_start=1147
-  _globals['_LISTHELDIMAGESREQUEST']._serialized_end=1170
-  _globals['_LISTHELDIMAGESRESPONSE']._serialized_start=1172
-  _globals['_LISTHELDIMAGESRESPONSE']._serialized_end=1235
-  _globals['_REPORTBLOBSREQUEST']._serialized_start=1237
-  _globals['_REPORTBLOBSREQUEST']._serialized_end=1308
-  _globals['_REPORTBLOBSRESPONSE']._serialized_start=1310
-  _globals['_REPORTBLOBSRESPONSE']._serialized_end=1351
-  _globals['_CLUSTERIMAGES']._serialized_start=1354
-  _globals['_CLUSTERIMAGES']._serialized_end=2113
+  _globals['_LISTCLUSTERIMAGESREQUEST']._serialized_end=363
+  _globals['_LISTCLUSTERIMAGESRESPONSE']._serialized_start=366
+  _globals['_LISTCLUSTERIMAGESRESPONSE']._serialized_end=495
+  _globals['_BEGINIMAGELOADREQUEST']._serialized_start=497
+  _globals['_BEGINIMAGELOADREQUEST']._serialized_end=591
+  _globals['_BEGINIMAGELOADRESPONSE']._serialized_start=593
+  _globals['_BEGINIMAGELOADRESPONSE']._serialized_end=634
+  _globals['_FINISHIMAGELOADREQUEST']._serialized_start=636
+  _globals['_FINISHIMAGELOADREQUEST']._serialized_end=708
+  _globals['_FINISHIMAGELOADRESPONSE']._serialized_start=710
+  _globals['_FINISHIMAGELOADRESPONSE']._serialized_end=773
+  _globals['_TAGIMAGEREQUEST']._serialized_start=775
+  _globals['_TAGIMAGEREQUEST']._serialized_end=821
+  _globals['_TAGIMAGERESPONSE']._serialized_start=823
+  _globals['_TAGIMAGERESPONSE']._serialized_end=841
+  _globals['_UNTAGIMAGEREQUEST']._serialized_start=843
+  _globals['_UNTAGIMAGEREQUEST']._serialized_end=911
+  _globals['_UNTAGIMAGERESPONSE']._serialized_start=913
+  _globals['_UNTAGIMAGERESPONSE']._serialized_end=1003
+  _globals['_RECORDIMAGEPUSHREQUEST']._serialized_start=1005
+  _globals['_RECORDIMAGEPUSHREQUEST']._serialized_end=1066
+  _globals['_RECORDIMAGEPUSHRESPONSE']._serialized_start=1068
+  _globals['_RECORDIMAGEPUSHRESPONSE']._serialized_end=1093
+  _globals['_READIMAGEBLOBREQUEST']._serialized_start=1095
+  _globals['_READIMAGEBLOBREQUEST']._serialized_end=1176
+  _globals['_READIMAGEBLOBRESPONSE']._serialized_start=1178
+  _globals['_READIMAGEBLOBRESPONSE']._serialized_end=1215
+  _globals['_LISTHELDIMAGESREQUEST']._serialized_start=1217
+  _globals['_LISTHELDIMAGESREQUEST']._serialized_end=1240
+  _globals['_LISTHELDIMAGESRESPONSE']._serialized_start=1242
+  _globals['_LISTHELDIMAGESRESPONSE']._serialized_end=1305
+  _globals['_REPORTBLOBSREQUEST']._serialized_start=1307
+  _globals['_REPORTBLOBSREQUEST']._serialized_end=1378
+  _globals['_REPORTBLOBSRESPONSE']._serialized_start=1380
+  _globals['_REPORTBLOBSRESPONSE']._serialized_end=1421
+  _globals['_CLUSTERIMAGES']._serialized_start=1424
+  _globals['_CLUSTERIMAGES']._serialized_end=2183
 # @@protoc_insertion_point(module_scope)

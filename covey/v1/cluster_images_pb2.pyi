@@ -30,22 +30,28 @@ class ListedImage(_message.Message):
     def __init__(self, image: _Optional[_Union[_objects_pb2.ClusterImage, _Mapping]] = ..., holders: _Optional[_Iterable[_Union[ImageHolder, _Mapping]]] = ..., services: _Optional[_Iterable[str]] = ..., problem: _Optional[str] = ...) -> None: ...
 
 class ListClusterImagesRequest(_message.Message):
-    __slots__ = ("image", "tags", "ids_only")
+    __slots__ = ("image", "tags", "ids_only", "keys", "brief")
     IMAGE_FIELD_NUMBER: _ClassVar[int]
     TAGS_FIELD_NUMBER: _ClassVar[int]
     IDS_ONLY_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    BRIEF_FIELD_NUMBER: _ClassVar[int]
     image: str
     tags: _containers.RepeatedScalarFieldContainer[str]
     ids_only: bool
-    def __init__(self, image: _Optional[str] = ..., tags: _Optional[_Iterable[str]] = ..., ids_only: _Optional[bool] = ...) -> None: ...
+    keys: _containers.RepeatedScalarFieldContainer[str]
+    brief: bool
+    def __init__(self, image: _Optional[str] = ..., tags: _Optional[_Iterable[str]] = ..., ids_only: _Optional[bool] = ..., keys: _Optional[_Iterable[str]] = ..., brief: _Optional[bool] = ...) -> None: ...
 
 class ListClusterImagesResponse(_message.Message):
-    __slots__ = ("image", "config_digests")
+    __slots__ = ("image", "config_digests", "images")
     IMAGE_FIELD_NUMBER: _ClassVar[int]
     CONFIG_DIGESTS_FIELD_NUMBER: _ClassVar[int]
+    IMAGES_FIELD_NUMBER: _ClassVar[int]
     image: ListedImage
     config_digests: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, image: _Optional[_Union[ListedImage, _Mapping]] = ..., config_digests: _Optional[_Iterable[str]] = ...) -> None: ...
+    images: _containers.RepeatedCompositeFieldContainer[_objects_pb2.ClusterImage]
+    def __init__(self, image: _Optional[_Union[ListedImage, _Mapping]] = ..., config_digests: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[_Union[_objects_pb2.ClusterImage, _Mapping]]] = ...) -> None: ...
 
 class BeginImageLoadRequest(_message.Message):
     __slots__ = ("image", "avoid", "node_id")

@@ -26,7 +26,7 @@ from covey.v1 import specs_pb2 as covey_dot_v1_dot_specs__pb2
 from covey.v1 import volumes_pb2 as covey_dot_v1_dot_volumes__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15\x63ovey/v1/images.proto\x12\x08\x63ovey.v1\x1a\x14\x63ovey/v1/specs.proto\x1a\x16\x63ovey/v1/volumes.proto\",\n\nListImages\x12\x0c\n\x04tags\x18\x01 \x03(\t\x12\x10\n\x08ids_only\x18\x02 \x01(\x08\"H\n\tImageList\x12\x1f\n\x06images\x18\x01 \x03(\x0b\x32\x0f.covey.v1.Image\x12\r\n\x05\x62ytes\x18\x02 \x01(\x03\x12\x0b\n\x03ids\x18\x03 \x03(\t\"\xcf\x02\n\x05Image\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0c\n\x04tags\x18\x02 \x03(\t\x12\x0f\n\x07\x64igests\x18\x03 \x03(\t\x12\x12\n\ncreated_ns\x18\x04 \x01(\x03\x12\x12\n\nsize_bytes\x18\x05 \x01(\x03\x12+\n\x06labels\x18\x06 \x03(\x0b\x32\x1b.covey.v1.Image.LabelsEntry\x12\x10\n\x08task_ids\x18\x07 \x03(\t\x12\x14\n\x0clast_used_ns\x18\x08 \x01(\x03\x12\x15\n\rconfiguration\x18\t \x01(\x0c\x12\x14\n\x0cshared_bytes\x18\n \x01(\x03\x12\x13\n\x0blayer_bytes\x18\x0b \x03(\x03\x12\x14\n\x0c\x66rom_cluster\x18\x0c \x01(\x08\x12\x17\n\x0f\x63luster_digests\x18\r \x03(\t\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"1\n\x0eReadImageLayer\x12\x10\n\x08image_id\x18\x01 \x01(\t\x12\r\n\x05index\x18\x02 \x01(\r\"#\n\x12ReadContainerLayer\x12\r\n\x05pause\x18\x01 \x01(\x08\"Z\n\tPullImage\x12\x11\n\treference\x18\x01 \x01(\t\x12$\n\x04\x61uth\x18\x02 \x01(\x0b\x32\x16.covey.v1.RegistryAuth\x12\x14\n\x0c\x66rom_cluster\x18\x03 \x01(\x08\"\x1f\n\x0cPullProgress\x12\x0f\n\x07seconds\x18\x01 \x01(\x03\"d\n\x0cRemoveImages\x12\x12\n\nreferences\x18\x01 \x03(\t\x12\x0e\n\x06tagged\x18\x02 \x01(\x08\x12\x11\n\tunused_ns\x18\x03 \x01(\x03\x12\r\n\x05\x66orce\x18\x04 \x01(\x08\x12\x0e\n\x06labels\x18\x05 \x03(\t\"$\n\x04\x42lob\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x0c\n\x04size\x18\x02 \x01(\x03\")\n\x08\x42lobList\x12\x1d\n\x05\x62lobs\x18\x01 \x03(\x0b\x32\x0e.covey.v1.Blob\"=\n\tFindBlobs\x12\x1d\n\x05\x62lobs\x18\x01 \x03(\x0b\x32\x0e.covey.v1.Blob\x12\x11\n\tneed_room\x18\x02 \x01(\x08\":\n\tHoldImage\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x1d\n\x05\x62lobs\x18\x02 \x03(\x0b\x32\x0e.covey.v1.Blob\"*\n\x08ReadBlob\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x0e\n\x06offset\x18\x02 \x01(\x03\"T\n\tPushImage\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x11\n\treference\x18\x02 \x01(\t\x12$\n\x04\x61uth\x18\x03 \x01(\x0b\x32\x16.covey.v1.RegistryAuth\"G\n\x0cPushProgress\x12\x12\n\ndone_bytes\x18\x01 \x01(\x03\x12\x13\n\x0btotal_bytes\x18\x02 \x01(\x03\x12\x0e\n\x06\x64igest\x18\x03 \x01(\t\"\x0f\n\rReadDiskUsage\"\xc8\x04\n\tDiskUsage\x12\x0e\n\x06images\x18\x01 \x01(\x03\x12\x15\n\rimages_in_use\x18\x02 \x01(\x03\x12\x13\n\x0bimage_bytes\x18\x03 \x01(\x03\x12\x1f\n\x17image_reclaimable_bytes\x18\x04 \x01(\x03\x12\x12\n\ncontainers\x18\x05 \x01(\x03\x12\x1a\n\x12\x63ontainers_running\x18\x06 \x01(\x03\x12\x17\n\x0f\x63ontainer_bytes\x18\x07 \x01(\x03\x12\x0f\n\x07volumes\x18\x08 \x01(\x03\x12\x16\n\x0evolumes_in_use\x18\t \x01(\x03\x12\x14\n\x0cvolume_bytes\x18\n \x01(\x03\x12 \n\x18volume_reclaimable_bytes\x18\x0b \x01(\x03\x12\x11\n\tlog_bytes\x18\x0c \x01(\x03\x12\x12\n\nfree_bytes\x18\r \x01(\x03\x12\x12\n\ndisk_bytes\x18\x0e \x01(\x03\x12\x36\n\ntask_bytes\x18\x0f \x03(\x0b\x32\".covey.v1.DiskUsage.TaskBytesEntry\x12*\n\x10measured_volumes\x18\x10 \x03(\x0b\x32\x10.covey.v1.Volume\x12\x11\n\tset_aside\x18\x11 \x01(\x03\x12\x17\n\x0fset_aside_bytes\x18\x12 \x01(\x03\x12\r\n\x05trash\x18\x13 \x01(\x03\x12\x13\n\x0btrash_bytes\x18\x14 \x01(\x03\x12\x13\n\x0b\x62uild_bytes\x18\x15 \x01(\x03\x1a\x30\n\x0eTaskBytesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x03:\x02\x38\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15\x63ovey/v1/images.proto\x12\x08\x63ovey.v1\x1a\x14\x63ovey/v1/specs.proto\x1a\x16\x63ovey/v1/volumes.proto\"I\n\nListImages\x12\x0c\n\x04tags\x18\x01 \x03(\t\x12\x10\n\x08ids_only\x18\x02 \x01(\x08\x12\x0c\n\x04keys\x18\x03 \x03(\t\x12\r\n\x05\x62rief\x18\x04 \x01(\x08\"H\n\tImageList\x12\x1f\n\x06images\x18\x01 \x03(\x0b\x32\x0f.covey.v1.Image\x12\r\n\x05\x62ytes\x18\x02 \x01(\x03\x12\x0b\n\x03ids\x18\x03 \x03(\t\"\xcf\x02\n\x05Image\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0c\n\x04tags\x18\x02 \x03(\t\x12\x0f\n\x07\x64igests\x18\x03 \x03(\t\x12\x12\n\ncreated_ns\x18\x04 \x01(\x03\x12\x12\n\nsize_bytes\x18\x05 \x01(\x03\x12+\n\x06labels\x18\x06 \x03(\x0b\x32\x1b.covey.v1.Image.LabelsEntry\x12\x10\n\x08task_ids\x18\x07 \x03(\t\x12\x14\n\x0clast_used_ns\x18\x08 \x01(\x03\x12\x15\n\rconfiguration\x18\t \x01(\x0c\x12\x14\n\x0cshared_bytes\x18\n \x01(\x03\x12\x13\n\x0blayer_bytes\x18\x0b \x03(\x03\x12\x14\n\x0c\x66rom_cluster\x18\x0c \x01(\x08\x12\x17\n\x0f\x63luster_digests\x18\r \x03(\t\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"1\n\x0eReadImageLayer\x12\x10\n\x08image_id\x18\x01 \x01(\t\x12\r\n\x05index\x18\x02 \x01(\r\"#\n\x12ReadContainerLayer\x12\r\n\x05pause\x18\x01 \x01(\x08\"Z\n\tPullImage\x12\x11\n\treference\x18\x01 \x01(\t\x12$\n\x04\x61uth\x18\x02 \x01(\x0b\x32\x16.covey.v1.RegistryAuth\x12\x14\n\x0c\x66rom_cluster\x18\x03 \x01(\x08\"\x1f\n\x0cPullProgress\x12\x0f\n\x07seconds\x18\x01 \x01(\x03\"d\n\x0cRemoveImages\x12\x12\n\nreferences\x18\x01 \x03(\t\x12\x0e\n\x06tagged\x18\x02 \x01(\x08\x12\x11\n\tunused_ns\x18\x03 \x01(\x03\x12\r\n\x05\x66orce\x18\x04 \x01(\x08\x12\x0e\n\x06labels\x18\x05 \x03(\t\"$\n\x04\x42lob\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x0c\n\x04size\x18\x02 \x01(\x03\")\n\x08\x42lobList\x12\x1d\n\x05\x62lobs\x18\x01 \x03(\x0b\x32\x0e.covey.v1.Blob\"=\n\tFindBlobs\x12\x1d\n\x05\x62lobs\x18\x01 \x03(\x0b\x32\x0e.covey.v1.Blob\x12\x11\n\tneed_room\x18\x02 \x01(\x08\":\n\tHoldImage\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x1d\n\x05\x62lobs\x18\x02 \x03(\x0b\x32\x0e.covey.v1.Blob\"*\n\x08ReadBlob\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x0e\n\x06offset\x18\x02 \x01(\x03\"T\n\tPushImage\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x11\n\treference\x18\x02 \x01(\t\x12$\n\x04\x61uth\x18\x03 \x01(\x0b\x32\x16.covey.v1.RegistryAuth\"G\n\x0cPushProgress\x12\x12\n\ndone_bytes\x18\x01 \x01(\x03\x12\x13\n\x0btotal_bytes\x18\x02 \x01(\x03\x12\x0e\n\x06\x64igest\x18\x03 \x01(\t\"\x0f\n\rReadDiskUsage\"\xc8\x04\n\tDiskUsage\x12\x0e\n\x06images\x18\x01 \x01(\x03\x12\x15\n\rimages_in_use\x18\x02 \x01(\x03\x12\x13\n\x0bimage_bytes\x18\x03 \x01(\x03\x12\x1f\n\x17image_reclaimable_bytes\x18\x04 \x01(\x03\x12\x12\n\ncontainers\x18\x05 \x01(\x03\x12\x1a\n\x12\x63ontainers_running\x18\x06 \x01(\x03\x12\x17\n\x0f\x63ontainer_bytes\x18\x07 \x01(\x03\x12\x0f\n\x07volumes\x18\x08 \x01(\x03\x12\x16\n\x0evolumes_in_use\x18\t \x01(\x03\x12\x14\n\x0cvolume_bytes\x18\n \x01(\x03\x12 \n\x18volume_reclaimable_bytes\x18\x0b \x01(\x03\x12\x11\n\tlog_bytes\x18\x0c \x01(\x03\x12\x12\n\nfree_bytes\x18\r \x01(\x03\x12\x12\n\ndisk_bytes\x18\x0e \x01(\x03\x12\x36\n\ntask_bytes\x18\x0f \x03(\x0b\x32\".covey.v1.DiskUsage.TaskBytesEntry\x12*\n\x10measured_volumes\x18\x10 \x03(\x0b\x32\x10.covey.v1.Volume\x12\x11\n\tset_aside\x18\x11 \x01(\x03\x12\x17\n\x0fset_aside_bytes\x18\x12 \x01(\x03\x12\r\n\x05trash\x18\x13 \x01(\x03\x12\x13\n\x0btrash_bytes\x18\x14 \x01(\x03\x12\x13\n\x0b\x62uild_bytes\x18\x15 \x01(\x03\x1a\x30\n\x0eTaskBytesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x03:\x02\x38\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -38,41 +38,41 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_DISKUSAGE_TASKBYTESENTRY']._loaded_options = None
   _globals['_DISKUSAGE_TASKBYTESENTRY']._serialized_options = b'8\001'
   _globals['_LISTIMAGES']._serialized_start=81
-  _globals['_LISTIMAGES']._serialized_end=125
-  _globals['_IMAGELIST']._serialized_start=127
-  _globals['_IMAGELIST']._serialized_end=199
-  _globals['_IMAGE']._serialized_start=202
-  _globals['_IMAGE']._serialized_end=537
-  _globals['_IMAGE_LABELSENTRY']._serialized_start=492
-  _globals['_IMAGE_LABELSENTRY']._serialized_end=537
-  _globals['_READIMAGELAYER']._serialized_start=539
-  _globals['_READIMAGELAYER']._serialized_end=588
-  _globals['_READCONTAINERLAYER']._serialized_start=590
-  _globals['_READCONTAINERLAYER']._serialized_end=625
-  _globals['_PULLIMAGE']._serialized_start=627
-  _globals['_PULLIMAGE']._serialized_end=717
-  _globals['_PULLPROGRESS']._serialized_start=719
-  _globals['_PULLPROGRESS']._serialized_end=750
-  _globals['_REMOVEIMAGES']._serialized_start=752
-  _globals['_REMOVEIMAGES']._serialized_end=852
-  _globals['_BLOB']._serialized_start=854
-  _globals['_BLOB']._serialized_end=890
-  _globals['_BLOBLIST']._serialized_start=892
-  _globals['_BLOBLIST']._serialized_end=933
-  _globals['_FINDBLOBS']._serialized_start=935
-  _globals['_FINDBLOBS']._serialized_end=996
-  _globals['_HOLDIMAGE']._serialized_start=998
-  _globals['_HOLDIMAGE']._serialized_end=1056
-  _globals['_READBLOB']._serialized_start=1058
-  _globals['_READBLOB']._serialized_end=1100
-  _globals['_PUSHIMAGE']._serialized_start=1102
-  _globals['_PUSHIMAGE']._serialized_end=1186
-  _globals['_PUSHPROGRESS']._serialized_start=1188
-  _globals['_PUSHPROGRESS']._serialized_end=1259
-  _globals['_READDISKUSAGE']._serialized_start=1261
-  _globals['_READDISKUSAGE']._serialized_end=1276
-  _globals['_DISKUSAGE']._serialized_start=1279
-  _globals['_DISKUSAGE']._serialized_end=1863
-  _globals['_DISKUSAGE_TASKBYTESENTRY']._serialized_start=1815
-  _globals['_DISKUSAGE_TASKBYTESENTRY']._serialized_end=1863
+  _globals['_LISTIMAGES']._serialized_end=154
+  _globals['_IMAGELIST']._serialized_start=156
+  _globals['_IMAGELIST']._serialized_end=228
+  _globals['_IMAGE']._serialized_start=231
+  _globals['_IMAGE']._serialized_end=566
+  _globals['_IMAGE_LABELSENTRY']._serialized_start=521
+  _globals['_IMAGE_LABELSENTRY']._serialized_end=566
+  _globals['_READIMAGELAYER']._serialized_start=568
+  _globals['_READIMAGELAYER']._serialized_end=617
+  _globals['_READCONTAINERLAYER']._serialized_start=619
+  _globals['_READCONTAINERLAYER']._serialized_end=654
+  _globals['_PULLIMAGE']._serialized_start=656
+  _globals['_PULLIMAGE']._serialized_end=746
+  _globals['_PULLPROGRESS']._serialized_start=748
+  _globals['_PULLPROGRESS']._serialized_end=779
+  _globals['_REMOVEIMAGES']._serialized_start=781
+  _globals['_REMOVEIMAGES']._serialized_end=881
+  _globals['_BLOB']._serialized_start=883
+  _globals['_BLOB']._serialized_end=919
+  _globals['_BLOBLIST']._serialized_start=921
+  _globals['_BLOBLIST']._serialized_end=962
+  _globals['_FINDBLOBS']._serialized_start=964
+  _globals['_FINDBLOBS']._serialized_end=1025
+  _globals['_HOLDIMAGE']._serialized_start=1027
+  _globals['_HOLDIMAGE']._serialized_end=1085
+  _globals['_READBLOB']._serialized_start=1087
+  _globals['_READBLOB']._serialized_end=1129
+  _globals['_PUSHIMAGE']._serialized_start=1131
+  _globals['_PUSHIMAGE']._serialized_end=1215
+  _globals['_PUSHPROGRESS']._serialized_start=1217
+  _globals['_PUSHPROGRESS']._serialized_end=1288
+  _globals['_READDISKUSAGE']._serialized_start=1290
+  _globals['_READDISKUSAGE']._serialized_end=1305
+  _globals['_DISKUSAGE']._serialized_start=1308
+  _globals['_DISKUSAGE']._serialized_end=1892
+  _globals['_DISKUSAGE_TASKBYTESENTRY']._serialized_start=1844
+  _globals['_DISKUSAGE_TASKBYTESENTRY']._serialized_end=1892
 # @@protoc_insertion_point(module_scope)

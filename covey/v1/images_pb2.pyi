@@ -9,12 +9,16 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ListImages(_message.Message):
-    __slots__ = ("tags", "ids_only")
+    __slots__ = ("tags", "ids_only", "keys", "brief")
     TAGS_FIELD_NUMBER: _ClassVar[int]
     IDS_ONLY_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    BRIEF_FIELD_NUMBER: _ClassVar[int]
     tags: _containers.RepeatedScalarFieldContainer[str]
     ids_only: bool
-    def __init__(self, tags: _Optional[_Iterable[str]] = ..., ids_only: _Optional[bool] = ...) -> None: ...
+    keys: _containers.RepeatedScalarFieldContainer[str]
+    brief: bool
+    def __init__(self, tags: _Optional[_Iterable[str]] = ..., ids_only: _Optional[bool] = ..., keys: _Optional[_Iterable[str]] = ..., brief: _Optional[bool] = ...) -> None: ...
 
 class ImageList(_message.Message):
     __slots__ = ("images", "bytes", "ids")

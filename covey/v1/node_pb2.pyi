@@ -225,8 +225,10 @@ class LeaveResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class InfoRequest(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("brief",)
+    BRIEF_FIELD_NUMBER: _ClassVar[int]
+    brief: bool
+    def __init__(self, brief: _Optional[bool] = ...) -> None: ...
 
 class InfoResponse(_message.Message):
     __slots__ = ("version", "node_id", "cluster_id", "node_name", "role", "managers", "advertise_address", "processes", "under_way", "problem", "locked", "lock_notes", "data_address", "local_data_address", "address_problem", "join_refusal", "feature_level")

@@ -9,14 +9,16 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ListVolumes(_message.Message):
-    __slots__ = ("sizes", "name", "settled")
+    __slots__ = ("sizes", "name", "settled", "brief")
     SIZES_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     SETTLED_FIELD_NUMBER: _ClassVar[int]
+    BRIEF_FIELD_NUMBER: _ClassVar[int]
     sizes: bool
     name: str
     settled: bool
-    def __init__(self, sizes: _Optional[bool] = ..., name: _Optional[str] = ..., settled: _Optional[bool] = ...) -> None: ...
+    brief: bool
+    def __init__(self, sizes: _Optional[bool] = ..., name: _Optional[str] = ..., settled: _Optional[bool] = ..., brief: _Optional[bool] = ...) -> None: ...
 
 class VolumeList(_message.Message):
     __slots__ = ("volumes", "warnings", "free_bytes", "used", "disk_short")

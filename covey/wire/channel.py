@@ -98,9 +98,15 @@ class Channel:
         return response
 
     def stream(
-        self, method: ServerStream[RequestT, ResponseT], request: RequestT, timeout_s: float | None = None
+        self,
+        method: ServerStream[RequestT, ResponseT] | Bidirectional[RequestT, ResponseT],
+        request: RequestT,
+        timeout_s: float | None = None,
     ) -> AsyncGenerator[ResponseT, None]:
-        """Send one request and yield its responses. Leaving the loop ends the call (use `aclosing`)."""
+        """Send one request and yield its responses. Leaving the loop ends the call (use `aclosing`).
+
+        A method that takes a stream of requests gets one that ends after the first.
+        """
         stub = self._channel_for(request).unary_stream(*_shape(method))
 
         def begin() -> AsyncGenerator[ResponseT, None]:

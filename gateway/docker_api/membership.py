@@ -29,10 +29,12 @@ from covey.errors import (
     Unauthenticated,
     Unavailable,
 )
+from covey.io.unix_socket import is_served
 from covey.model.objects import Cluster, Node
 from covey.model.specs import ClusterSpec
 from covey.model.states import NodeRole
 
+from ..kept_connection import HostConnections
 from . import autolock
 from .changes import DockerAnswer
 from .docker_request import HostFacts, is_set
@@ -52,11 +54,18 @@ def check_from_afar(method: str, path: str) -> None:
 # --- what this host is -----------------------------------------------------------------------------
 
 
-async def swarm_header(host: Host) -> Mapping[str, str]:
+async def swarm_header(host: Host, connections: HostConnections) -> Mapping[str, str]:
     """Return the header by which clients learn whether this host is a manager. Without coveyd, it is unknown."""
+    if connections.manager.is_connected or is_served(host.manager_socket):  # as `why_no_manager` decides
+        return {"Swarm": "active/manager"}
+
+    async def check() -> None:
+        host.check_daemon()
+
     try:
-        swarm = docker_json.swarm_info_of_host(await _ask(host))
-    except CoveyError:
+        async with asyncio.timeout(limits.status_timeout_s), connections.daemon.lend(host, check) as channel:
+            swarm = docker_json.swarm_info_of_host(await DaemonClient(channel).info(brief=True))
+    except (CoveyError, TimeoutError):
         return {}
     role = ("/manager" if swarm.ControlAvailable else "/worker") if swarm.NodeID else ""
     return {"Swarm": f"{swarm.LocalNodeState}{role}"}

@@ -31,7 +31,7 @@ from covey.wire.viewer_shares import ViewerShares
 from ..callers import admit, find_caller
 from ..follower import Follower
 from ..http_server import HttpServer
-from ..kept_connection import KeptConnection
+from ..kept_connection import HostConnections, KeptConnection
 from . import autolock, local, membership
 from .changes import UNCONFIRMED, ChangeRequest, find_handler
 from .connection import DockerConnection
@@ -68,6 +68,7 @@ class DockerServer:
         self._config = config
         self._host = host
         self._manager = manager
+        self._connections = HostConnections(manager)
         self._follower = follower
         self._facts = facts
         self._registries = registries
@@ -96,6 +97,7 @@ class DockerServer:
     async def stop(self) -> None:
         """Close all sockets and connections."""
         await asyncio.gather(*(runner.cleanup() for runner in self._runners))
+        await self._connections.close()
 
     async def _handle(self, request: web.BaseRequest, *, read_only: bool) -> web.StreamResponse:
         """Serve a request. An error ends only this request."""
@@ -131,13 +133,10 @@ class DockerServer:
             return response
         check_served(request.method, path)
         if request.method == "POST" and path in BuildkitUpgrades.PATHS:
-            here = local.LocalRequest(request, host, self._follower, config=self._config)
-            return await self._buildkit.serve(here, path)
+            return await self._buildkit.serve(self._local(request, host), path)
         if route := local.find_route(request.method, path):
-            return await route[0](
-                local.LocalRequest(request, host, self._follower, route[1], viewer, self._config)
-            )
-        problem = "" if self._manager.is_connected else await membership.why_no_manager(self._host)
+            return await route[0](self._local(request, host, route[1], viewer))
+        problem = await self._why_no_manager()
         if request.method == "GET" and path == "/events":
             found = events(host, self._follower, request.query, manages=not problem)
             return await stream_answer(request, "application/json", found)
@@ -157,10 +156,20 @@ class DockerServer:
             return json_answer(200, docker_json.config(config, await self._follower.config_data(config)))
         return json_answer(200, answer(path, asked))
 
+    def _local(
+        self, request: web.BaseRequest, host: Host, wanted: tuple[str, ...] = (), viewer: str = ""
+    ) -> local.LocalRequest:
+        return local.LocalRequest(
+            request, host, self._follower, self._connections, wanted, viewer, self._config
+        )
+
+    async def _why_no_manager(self) -> str:
+        return "" if self._manager.is_connected else await membership.why_no_manager(self._host)
+
     async def _handle_anywhere(self, request: web.BaseRequest, path: str) -> web.Response | None:
         """Serve what concerns this host, in a cluster or not. Return None for the rest, which needs a manager."""
         if path == "/_ping":
-            headers = {**HEADERS, **await membership.swarm_header(self._host)}
+            headers = {**HEADERS, **await membership.swarm_header(self._host, self._connections)}
             return web.Response(body=b"OK", headers=headers, content_type="text/plain")
         if path == "/version":
             host = Node(description=self._facts.about)
@@ -185,26 +194,24 @@ class DockerServer:
         """Answer what concerns the networks and plugins of this host. `problem` is why there is no manager."""
         if request.method not in ("GET", "HEAD") or not path.startswith(("/networks", "/plugins")):
             raise Unavailable(problem)
-        tables = local.tables_of(await local.list_containers(self._host))
+        tables = local.tables_of(await self._local(request, self._host).list_containers())
         asked = DockerRequest(tables, ClusterStatus(), self._facts, request.query, time.time_ns())
         return json_answer(200, answer(path, asked))
 
     async def _info(self, request: web.BaseRequest) -> docker_json.DockerInfo:
         """Describe this host, with its containers. If its agent does not answer, the managers' counts are used."""
         info = await self._info_of_cluster(request)
+        here = self._local(request, self._host)
         try:
-            containers = await local.list_containers(
-                self._host, asked=ListContainers(states_only=True), waits=False
-            )
+            containers = await here.list_containers(asked=ListContainers(states_only=True), waits=False)
         except Unavailable:
             return info
-        here = local.LocalRequest(request, self._host, self._follower)
         return await local.with_images(local.with_containers(info, containers), here)
 
     async def _info_of_cluster(self, request: web.BaseRequest) -> docker_json.DockerInfo:
         """Answer from the read model or, where no manager answers, from what this host knows itself."""
         problem = ""
-        if not await membership.why_no_manager(self._host):
+        if not await self._why_no_manager():
             try:
                 found = answer("/info", await self._read(request))
                 assert isinstance(found, docker_json.DockerInfo)

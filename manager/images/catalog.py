@@ -1,8 +1,8 @@
 """Finds the cluster's images, and says what refers to them and whether copies are missing."""
 
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Collection, Container, Iterator, Sequence
 
-from covey.model.cluster_images import ImageHolder, ListedImage, find_image, is_pinned_name
+from covey.model.cluster_images import ImageHolder, ListedImage, find_image, is_pinned_name, split_keys
 from covey.model.images.image_copies import available_holders, copies_needed, holders_of, shortage
 from covey.model.images.reference import parse
 from covey.model.names import node_name
@@ -39,6 +39,24 @@ def find_listed(view: View, wanted: str) -> tuple[ClusterImage, str]:
 def image_with_name(view: View, text: str) -> ClusterImage | None:
     """Return the image that a reference names. A reference with a digest matches no name."""
     return next(iter(view.find(ClusterImage, BY_IMAGE, parse(text).familiar)), None)
+
+
+def images_with_keys(view: View, keys: Collection[str]) -> list[ClusterImage]:
+    """List the images that `search_keys` find, and the others with their configurations: Docker shows them as one."""
+    tags, digests = split_keys(keys)
+    every = tuple(view.all(ClusterImage))
+    found = {image.config.digest for tag in tags if (image := image_with_name(view, tag))}
+    found.update(
+        each.config.digest
+        for each in every
+        if each.id.startswith(digests)
+        or each.config.digest.startswith(digests)
+        or (
+            each.repo_digests
+            and any(name.partition("@")[2].startswith(digests) for name in each.repo_digests)
+        )
+    )
+    return [each for each in every if each.config.digest in found and is_listed(view, each)]
 
 
 def image_with_digest(view: View, digest: str) -> ClusterImage | None:

@@ -7,7 +7,7 @@ the whole argv, then by its first word; an unknown command fails as if the image
 
 import asyncio
 import os
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 from signal import SIGKILL
@@ -363,9 +363,10 @@ class FakeRuntime:
         """These containers have no files."""
         return ()
 
-    async def list(self) -> Sequence[ObservedContainer]:
-        """All containers of the host."""
-        found = sorted(self.host.containers.items())
+    async def list(self, ids: Iterable[str] | None = None) -> Sequence[ObservedContainer]:
+        """All containers of the host, or those of `ids`."""
+        every = self.host.containers
+        found = [(id, every[id]) for id in sorted(every if ids is None else every.keys() & ids)]
         return [
             ObservedContainer(
                 i,

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import defaultdict, deque
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
 from pathlib import Path
 
@@ -177,10 +177,10 @@ class FaultyRuntime:
         if error:
             raise error
 
-    async def list(self) -> Sequence[ObservedContainer]:
+    async def list(self, ids: Iterable[str] | None = None) -> Sequence[ObservedContainer]:
         """See `Runtime.list`."""
         error = await self._before("list", "")
-        found = await self.inner.list()
+        found = await self.inner.list(ids)
         if error:
             raise error
         return found

@@ -5,7 +5,7 @@
 import asyncio
 import os
 
-from agent.runtime.runtime import Container, ContainerState, Exit, ObservedContainer
+from agent.runtime.runtime import Container, ContainerFacts, ContainerState, Exit, ObservedContainer
 
 from .bundle import Bundle, ContainerRecord, RecordedPhase
 from .garbage import Rootfs
@@ -30,6 +30,9 @@ class ContainerHandle:
         self.owner_id = bundle.kept.readlink().name if bundle.kept.is_symlink() else ""
         self.is_paused = False
         self.final: ObservedContainer | None = None  # once it has exited, its state never changes
+        self.final_facts: ContainerFacts | None = (
+            None  # and neither do these, once they have its start and end
+        )
         self.exit: asyncio.Task[Exit] | None = None
         self.unmounting: asyncio.Task[None] | None = None
 

@@ -55,7 +55,7 @@ from .idmapped_mounts import remove_staged, unmount_staged
 from .io.attach_socket import attached
 from .io.conmon import conmon_argv, explain, launch, not_created, record_created, reopen_log, start_by_fifo
 from .io.container_exit import container_exit, open_process, outlives_conmon
-from .io.container_facts import read_facts, read_notes, volumes_of
+from .io.container_facts import describe_containers, read_notes, volumes_of
 from .io.container_files import files_of_ended, files_of_running
 from .io.executor import Executor
 from .io.kept_store import KeptStore
@@ -440,17 +440,17 @@ class OciRuntime:
         """See `Runtime.preview_removal`."""
         return await asyncio.to_thread(self._traces.preview, [self._bundle(each) for each in container_ids])
 
-    async def list(self) -> Sequence[ObservedContainer]:
+    async def list(self, ids: Iterable[str] | None = None) -> Sequence[ObservedContainer]:
         """See `Runtime.list`."""
         handles = self._handles
-        return [handles[id].final or handles[id].observed() for id in sorted(handles)]
+        found = sorted(handles if ids is None else handles.keys() & ids)
+        return [handles[id].final or handles[id].observed() for id in found]
 
     async def describe(
         self, container_ids: Sequence[str], *, sizes: bool = False
     ) -> Mapping[str, ContainerFacts]:
         """See `Runtime.describe`."""
-        bundles = [self._bundle(each) for each in container_ids]
-        return await asyncio.to_thread(read_facts, bundles, sizes=sizes)
+        return await describe_containers(container_ids, self._handles, self._bundle, sizes=sizes)
 
     def remarks(self) -> tuple[str, ...]:
         """See `Runtime.remarks`."""

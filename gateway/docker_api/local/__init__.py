@@ -8,7 +8,7 @@ classic protocol for builds, and `buildkit` that of buildx.
 """
 
 from .images import with_images
-from .local_request import LocalRequest, LocalRoute, list_containers
+from .local_request import LocalRequest, LocalRoute
 from .node_state import tables_of, with_containers
 from .routes import find_route
 
@@ -16,7 +16,6 @@ __all__ = [
     "LocalRequest",
     "LocalRoute",
     "find_route",
-    "list_containers",
     "tables_of",
     "with_containers",
     "with_images",

@@ -8,13 +8,13 @@ from covey.client.node_containers import node_containers
 from covey.errors import Unavailable
 
 from ..http_answers import json_answer
-from .local_request import LocalRequest, LocalRoute, list_containers
+from .local_request import LocalRequest, LocalRoute
 from .node_state import bridge_network
 
 
 async def _inspect(request: LocalRequest) -> web.StreamResponse:
     try:
-        containers = await list_containers(request.host, waits=False, viewer=request.viewer)
+        containers = await request.list_containers(waits=False)
     except Unavailable:  # clients also ask only to learn that the network exists
         containers = []
     return json_answer(200, bridge_network(node_containers(containers)))

@@ -14,7 +14,16 @@ A commit leaves out mounts, secrets and the variables that Covey sets. It is ref
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Collection,
+    Iterable,
+    Mapping,
+    Sequence,
+)
 from contextlib import aclosing, asynccontextmanager, suppress
 from typing import TypeVar
 
@@ -74,23 +83,33 @@ async def manager_of(request: LocalRequest) -> AsyncIterator[Channel]:
         yield channel
 
 
-async def image_list(request: LocalRequest, tags: Sequence[str] = (), *, ids_only: bool = False) -> ImageList:
-    """Return the images of this node, and their size on the disk. The filters are hints: see `ListImages`."""
-    async with request.call(NodeCallRequest(list_images=ListImages(tags=tags, ids_only=ids_only))) as call:
-        return next(iter([response.images async for response in call.responses]), ImageList())
+async def image_list(request: LocalRequest, asked: ListImages) -> ImageList:
+    """Return the images of this node, and their size on the disk. The filters are hints."""
+    responses = request.read(NodeCallRequest(list_images=asked))
+    return next(iter([response.images async for response in responses]), ImageList())
 
 
 async def known_images(request: LocalRequest, channel: Channel) -> KnownImages:
     """Return the images of the cluster and of this node."""
-    pulled = [PulledImage(each, request.call) for each in (await image_list(request)).images]
+    pulled = [PulledImage(each, request.call) for each in (await image_list(request, ListImages())).images]
     return KnownImages(channel, await ClusterImages(channel).list(), pulled)
 
 
 async def kept_images(
-    request: LocalRequest, tags: Sequence[str] = (), *, wait_s: float = LIST_WAIT_S
+    request: LocalRequest,
+    tags: Sequence[str] = (),
+    *,
+    keys: Collection[str] = (),
+    brief: bool = False,
+    wait_s: float = LIST_WAIT_S,
 ) -> Sequence[ListedImage] | None:
-    """Return the cluster's images; none on a worker. None: the managers do not answer, which must not hide the node's."""
-    return await _ask_managers(request, lambda channel: ClusterImages(channel).list_tagged(tags), wait_s)
+    """Return the cluster's images; none on a worker. None: the managers do not answer, which must not hide the node's.
+
+    The filters are hints: see `ListClusterImagesRequest`.
+    """
+    return await _ask_managers(
+        request, lambda channel: ClusterImages(channel).list_tagged(tags, keys=keys, brief=brief), wait_s
+    )
 
 
 async def kept_ids(request: LocalRequest) -> set[str]:
@@ -105,14 +124,16 @@ async def kept_ids(request: LocalRequest) -> set[str]:
 async def _ask_managers(
     request: LocalRequest, ask: Callable[[Channel], Awaitable[Iterable[T]]], wait_s: float
 ) -> Sequence[T] | None:
+    manager = request.connections.manager
     try:
-        request.host.check_manager()
+        if not manager.is_connected:
+            request.host.check_manager()
     except FailedPrecondition:
         return ()
 
     async def attempt() -> Sequence[T]:
-        async with open_manager(request.host) as channel:
-            return tuple(await ask(channel))
+        async with manager.connect(request.host) as cluster:
+            return tuple(await ask(cluster.channel))
 
     try:
         async with asyncio.timeout(wait_s):  # a busy manager may not even accept the connection in time

@@ -44,7 +44,7 @@ def select(
         if (stopped or each.phase is ContainerStage.RUNNING or each.restarting)
         and (after is None or each.created_ns > after)
         and (before is None or each.created_ns < before)
-        and _matches(each, filters)
+        and (not filters or _matches(each, filters))
     ]
     return found[:limit] if limit > 0 else found
 
@@ -70,7 +70,7 @@ def _matches(container: NodeContainer, filters: DockerFilters) -> bool:
             (each in TRUE) is (container.revision.spec.one_off is None) for each in filters.get("is-task", ())
         )
         and labelled(filters, "label", container_labels(container))
-        and _any(filters, "ancestor", _images(container))
+        and ("ancestor" not in filters or _any(filters, "ancestor", _images(container)))
         and _any(filters, "volume", _volumes(container))
         and _any(filters, "network", _networks(container))
         and _has_port(filters, "publish", [name for name, opened in bindings(container).items() if opened])

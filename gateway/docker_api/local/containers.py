@@ -9,7 +9,7 @@ import asyncio
 import re
 import time
 from collections.abc import AsyncGenerator
-from contextlib import nullcontext, suppress
+from contextlib import aclosing, nullcontext, suppress
 
 import msgspec
 from aiohttp import web
@@ -59,7 +59,6 @@ from .local_request import (
     has_process,
     id_of,
     is_one_off,
-    list_containers,
     name_of,
     state_of,
 )
@@ -92,9 +91,7 @@ async def _list(request: LocalRequest) -> web.StreamResponse:
 async def _inspect(request: LocalRequest) -> web.StreamResponse:
     found = await request.find_container()
     if is_set(request.query, "size"):
-        (found,) = await list_containers(
-            request.host, found.id, asked=ListContainers(sizes=True), viewer=request.viewer
-        )
+        (found,) = await request.list_containers(found.id, asked=ListContainers(sizes=True))
     shown = docker_json.inspected_container(*_completed(request, [found]))
     return json_answer(200, {**_as_task(request, found), **msgspec.to_builtins(shown)})
 
@@ -351,8 +348,8 @@ async def _lines(
     request: LocalRequest, asked: NodeCallRequest, form: LogFormat
 ) -> AsyncGenerator[bytes, None]:
     yield b""  # the headers, before the first line is there
-    async with request.call(asked) as call:
-        async for response in call.responses:
+    async with aclosing(request.read(asked)) as responses:
+        async for response in responses:
             yield b"".join(encode_line(each, form) for each in log_lines(response))
 
 

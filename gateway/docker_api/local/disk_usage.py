@@ -13,7 +13,7 @@ from covey.client.image_lists import with_cluster_images
 from covey.client.node_containers import node_containers
 from covey.docker_json.images import image_summary
 from covey.model.cluster_images import ClusterImage
-from covey.v1.images_pb2 import Image
+from covey.v1.images_pb2 import Image, ListImages
 
 from ..http_answers import json_answer
 from .build_cache import cache_records
@@ -38,8 +38,8 @@ def image_usage(of_node: Sequence[Image], kept: Sequence[ClusterImage]) -> tuple
 
 
 async def _disk_usage(request: LocalRequest) -> web.StreamResponse:
-    images = await image_list(request)
-    kept = [each.image for each in await kept_images(request) or ()]
+    images = await image_list(request, ListImages())
+    kept = [each.image for each in await kept_images(request, brief=True) or ()]
     listed, blob_bytes = image_usage(images.images, kept)
     containers = node_containers(await request.containers(sizes=True))
     volumes, now_ns = await find_volumes(request, sizes=True), time.time_ns()

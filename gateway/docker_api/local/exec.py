@@ -24,7 +24,7 @@ from ..http_answers import json_answer
 from . import one_offs
 from .exec_instances import ExecInstance, ExecInstances
 from .hijack import Hijacked, HijackedStream, detach_keys, hijack
-from .local_request import LocalRequest, LocalRoute, id_of, is_one_off, list_containers, name_of
+from .local_request import LocalRequest, LocalRoute, id_of, is_one_off, name_of
 
 _INSTANCES = ExecInstances()  # of this process: a client may use another connection for each request
 _FOLLOWED: set[asyncio.Task[None]] = set()  # commands, which can outlast their requests
@@ -103,7 +103,7 @@ async def _start(request: LocalRequest) -> web.StreamResponse:
     options = decode(await request.body(), _ExecStart)
     instance = _INSTANCES.find(request.wanted[0])
     if instance.container_id != instance.task_id:  # a single container may have been paused meanwhile
-        for container in await list_containers(request.host, instance.task_id):
+        for container in await request.list_containers(instance.task_id):
             check_runs(container)
     if instance.started:
         return await _refuse_second_start(request, instance, options)

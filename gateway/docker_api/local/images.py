@@ -29,11 +29,18 @@ from covey.docker_json.parse.registry import registry_auth
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, NotFound, Unavailable
 from covey.images.node_names import familiar_name
 from covey.io.architecture import architecture
-from covey.model.cluster_images import ClusterImage, ListedImage, as_tags, find_image, has_repo_digest
+from covey.model.cluster_images import (
+    ClusterImage,
+    ListedImage,
+    as_tags,
+    find_image,
+    has_repo_digest,
+    search_keys,
+)
 from covey.model.images.reference import Reference, parse
 from covey.model.quantity import duration_ns
 from covey.v1 import specs_pb2
-from covey.v1.images_pb2 import Image, PullImage, RemoveImages
+from covey.v1.images_pb2 import Image, ListImages, PullImage, RemoveImages
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.v1.volumes_pb2 import Removed
 from covey.wire.codec import to_message
@@ -59,18 +66,18 @@ log = logging.getLogger(__name__)
 
 
 async def _images(request: LocalRequest) -> Sequence[Image]:
-    return (await image_list(request)).images
+    return (await image_list(request, ListImages(brief=True))).images
 
 
 async def _all_images(request: LocalRequest) -> Sequence[Image]:
-    of_node, kept = await asyncio.gather(_images(request), kept_images(request))
+    of_node, kept = await asyncio.gather(_images(request), kept_images(request, brief=True))
     return with_cluster_images(of_node, (each.image for each in kept or ()))
 
 
 async def with_images(info: DockerInfo, request: LocalRequest) -> DockerInfo:
     """Count the images that `docker images` lists. Managers that have just failed to answer are not asked again."""
     try:
-        of_node = await image_list(request, ids_only=True)
+        of_node = await image_list(request, ListImages(ids_only=True))
         kept = () if info.Swarm.Error else await kept_ids(request)
         return replace(info, Images=len({*kept, *of_node.ids, *(each.id for each in of_node.images)}))
     except Unavailable:  # such as on a host that is in no cluster
@@ -86,7 +93,9 @@ async def with_moved_images(
         return containers
     tags = as_tags(*(name for name, _ in named))
     try:
-        of_node, kept = await asyncio.gather(image_list(request, tags), kept_images(request, tags))
+        of_node, kept = await asyncio.gather(
+            image_list(request, ListImages(tags=tags, brief=True)), kept_images(request, tags, brief=True)
+        )
     except (Unavailable, FailedPrecondition):  # the containers matter more
         return containers
     if kept is None:
@@ -160,11 +169,38 @@ def age_ns(text: str, now_ns: int) -> int:
         ) from None
 
 
-async def _find(request: LocalRequest) -> tuple[Image, ListedImage | None]:
-    """Find the image that the path names. If only the cluster can have it, busy managers get the time of any request."""
-    of_node, wanted = await _images(request), request.wanted[0]
+async def _related(
+    request: LocalRequest, wanted: str
+) -> tuple[Sequence[Image], Sequence[ListedImage] | None]:
+    """Return what this node and the cluster have of the images that a text may mean, and who else has their tags.
+
+    Each is asked for what the other has named. If only the cluster can have the image, busy managers get the time of any
+    request.
+    """
+
+    async def ask_node(keys: set[str]) -> Sequence[Image]:
+        return (await image_list(request, ListImages(keys=keys, brief=True))).images
+
+    def keys_of(images: Sequence[Image]) -> set[str]:
+        return {each.id for each in images}.union(*(search_keys(tag) for each in images for tag in each.tags))
+
+    keys = search_keys(wanted)
+    of_node = await ask_node(keys)
     wait_s = LIST_WAIT_S if _id_called(of_node, wanted) else limits.rpc_timeout_s
-    kept = await kept_images(request, wait_s=wait_s)
+    keys |= keys_of(of_node)
+    kept = await kept_images(request, keys=keys, wait_s=wait_s)
+    ids = {each.image.config.digest.removeprefix("sha256:") for each in kept or ()}
+    if not ids <= keys:
+        of_node = await ask_node(keys | ids)
+        if not keys_of(of_node) <= keys | ids:
+            kept = await kept_images(request, keys=keys | keys_of(of_node), wait_s=wait_s)
+    return of_node, kept
+
+
+async def _find(request: LocalRequest) -> tuple[Image, ListedImage | None]:
+    """Find the image that the path names."""
+    wanted = request.wanted[0]
+    of_node, kept = await _related(request, wanted)
     try:
         return find_anywhere(of_node, kept or (), wanted)
     except NotFound:

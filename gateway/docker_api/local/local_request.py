@@ -3,8 +3,8 @@
 # shell: asks the agent of this node
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Container, Mapping, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Container, Mapping, Sequence
+from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 
 from aiohttp import web
@@ -14,7 +14,7 @@ from covey.client.cluster import ClusterClient, connect
 from covey.client.connection import open_socket
 from covey.client.host import Host
 from covey.client.node_calls import NodeCall, call_agent
-from covey.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.errors import FailedPrecondition, Interrupted, InvalidArgument, NotFound, Unavailable, Unreachable
 from covey.ids import is_id
 from covey.io.unix_socket import is_served
 from covey.io.waiting import poll_until
@@ -23,11 +23,13 @@ from covey.model.nodes.node_config import NodeConfig
 from covey.model.objects import Revision, Task
 from covey.model.one_offs import OneOffState
 from covey.v1.containers_pb2 import ContainerDetails, ContainerPhase, ListContainers
-from covey.v1.node_calls_pb2 import NodeCallRequest
+from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.wire.codec import from_message
+from covey.wire.services import NodeAgentService
 
 from ...callers import find_caller
 from ...follower import Follower
+from ...kept_connection import HostConnections
 from ..errors import WrongState
 from ..http_answers import read_body
 from ..membership import is_node, why_no_manager
@@ -42,6 +44,7 @@ class LocalRequest:
     http: web.BaseRequest
     host: Host
     follower: Follower
+    connections: HostConnections
     wanted: tuple[str, ...] = ()
     viewer: str = ""  # whose share the calls count against, if the client may only read
     config: NodeConfig | None = None  # of this host, for builds
@@ -65,6 +68,34 @@ class LocalRequest:
         async with open_socket(self.host, "agent") as channel, call_agent(channel, request) as call:
             yield call
 
+    async def read(
+        self, request: NodeCallRequest, *, waits: bool = True
+    ) -> AsyncGenerator[NodeCallResponse, None]:
+        """Yield the responses to a call that changes nothing and takes no input, on the connection that requests share.
+
+        Unless it `waits`, an agent that is starting is `Unavailable`.
+        """
+
+        async def prepare() -> None:
+            if waits:
+                await until_agent_listens(self.host)
+
+        request.viewer, agent = self.viewer, self.connections.agent
+        for may_retry in (agent.is_connected, False):  # the agent may have died a moment ago
+            has_begun = False
+            try:
+                async with (
+                    agent.lend(self.host, prepare) as channel,
+                    aclosing(channel.stream(NodeAgentService.call, request)) as responses,
+                ):
+                    async for response in responses:
+                        has_begun = True
+                        yield response
+                return
+            except (Unreachable, Interrupted):
+                if has_begun or not may_retry:
+                    raise
+
     async def perform(self, request: NodeCallRequest) -> None:
         """Have the agent do something with a container. What its state does not allow any more is `WrongState`."""
         try:
@@ -83,12 +114,26 @@ class LocalRequest:
         async with connect(replace(self.host, user=caller.user(self.follower.tables))) as cluster:
             yield cluster
 
+    async def list_containers(
+        self, task_id: str = "", *, asked: ListContainers | None = None, waits: bool = True
+    ) -> list[ContainerDetails]:
+        """Return the containers of this node, or that of a task; none of a host that is in no cluster."""
+        responses = self.read(
+            NodeCallRequest(task_id=task_id, list_containers=asked or ListContainers()), waits=waits
+        )
+        try:
+            return [each async for response in responses for each in response.containers.containers]
+        except Unavailable:
+            if await is_node(self.host):
+                raise
+            return []
+
     async def containers(
         self, *names: str, sizes: bool = False, active_only: bool = False
     ) -> list[ContainerDetails]:
         """Return the containers of this node, the oldest first. The filters are hints: see `ListContainers`."""
         asked = ListContainers(names=names, sizes=sizes, active_only=active_only)
-        found = await list_containers(self.host, asked=asked, viewer=self.viewer)
+        found = await self.list_containers(asked=asked)
         return sorted(found, key=lambda each: each.created_ns)
 
     async def find_container(self, name: str = "") -> ContainerDetails:
@@ -106,7 +151,7 @@ class LocalRequest:
         ]
         if not found and is_id(wanted):  # an earlier run of a one-off task
             with suppress(NotFound):
-                found = await list_containers(self.host, wanted)
+                found = await self.list_containers(wanted)
         if not found:
             caller = await asyncio.to_thread(find_caller, self.http.transport)
             if task_ids := [each for each in caller.cgroups if is_id(each)]:
@@ -135,27 +180,6 @@ def name_caller(http: web.BaseRequest, host: Host) -> str:
     caller = find_caller(http.transport)
     task = next((f"task {each}" for each in caller.cgroups if is_id(each)), "")
     return f"{task or caller.name or 'root'} with Docker's API"
-
-
-async def list_containers(
-    host: Host,
-    task_id: str = "",
-    *,
-    asked: ListContainers | None = None,
-    waits: bool = True,
-    viewer: str = "",
-) -> list[ContainerDetails]:
-    """Return the containers of a node, or that of a task; none of a host that is in no cluster."""
-    if waits:
-        await until_agent_listens(host)
-    request = NodeCallRequest(task_id=task_id, viewer=viewer, list_containers=asked or ListContainers())
-    try:
-        async with open_socket(host, "agent") as channel, call_agent(channel, request) as call:
-            return [each async for response in call.responses for each in response.containers.containers]
-    except Unavailable:
-        if await is_node(host):
-            raise
-        return []
 
 
 async def until_agent_listens(host: Host) -> None:

@@ -29,7 +29,7 @@ from covey.model.one_offs import NO_COMMAND, NOT_EXECUTABLE, follows_docker, gen
 from covey.model.placement.sidecars import with_owner
 from covey.model.specs import ServiceSpec
 from covey.model.volumes import local_mounts
-from covey.v1.images_pb2 import Image
+from covey.v1.images_pb2 import Image, ListImages
 
 from ..compose_guard import check_container, check_current_copies, check_project
 from ..errors import NotServed
@@ -164,7 +164,7 @@ async def _find_image(request: LocalRequest, cluster: ClusterClient, text: str) 
     if not text:
         raise InvalidArgument("no image specified; name one in the field Image")
     images, tags = ClusterImages(cluster.channel), as_tags(text)
-    of_node = (await image_list(request, tags)).images
+    of_node = (await image_list(request, ListImages(tags=tags, brief=True))).images
     kept = await images.list_tagged(tags)
     found, listed = find_anywhere(of_node, kept, text)
     pulled = next((each for each in of_node if _is_name(each, text)), None)

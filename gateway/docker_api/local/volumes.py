@@ -42,10 +42,12 @@ class _VolumeWanted(msgspec.Struct):
     Labels: dict[str, str] | None = None
 
 
-async def find_volumes(request: LocalRequest, name: str = "", *, sizes: bool = False) -> Sequence[NodeVolume]:
-    """Return the volumes of this node, or the one with this name. Raises `NotFound`."""
-    answer = await _ask(request, NodeCallRequest(list_volumes=ListVolumes(name=name, sizes=sizes)))
-    return [volume_from(each) for each in answer.volumes.volumes]
+async def find_volumes(
+    request: LocalRequest, name: str = "", *, sizes: bool = False, users: bool = False
+) -> Sequence[NodeVolume]:
+    """Return the volumes of this node, or the one with this name. `sizes` includes `users`. Raises `NotFound`."""
+    asked = NodeCallRequest(list_volumes=ListVolumes(name=name, sizes=sizes, brief=not (sizes or users)))
+    return [volume_from(each) async for answer in request.read(asked) for each in answer.volumes.volumes]
 
 
 async def _ask(request: LocalRequest, message: NodeCallRequest) -> NodeCallResponse:
@@ -55,8 +57,8 @@ async def _ask(request: LocalRequest, message: NodeCallRequest) -> NodeCallRespo
 
 async def _list(request: LocalRequest) -> web.Response:
     filters = parse_filters(request.query.get("filters", ""), ("name", "label", "driver", "dangling"))
-    found = [each for each in await find_volumes(request) if _is_wanted(each, filters)]
-    return json_answer(200, docker_json.volumes(found))
+    found = await find_volumes(request, users="dangling" in filters)
+    return json_answer(200, docker_json.volumes(each for each in found if _is_wanted(each, filters)))
 
 
 def _is_wanted(volume: NodeVolume, filters: DockerFilters) -> bool:

@@ -113,8 +113,8 @@ def _check_about_images(scope: StackScope, request: Message) -> None:
     match request:
         case images.ListClusterImagesRequest():
             request.image = request.image and own(request.image)
-            request.ids_only = False  # only whole images can be filtered by their owner
-            del request.tags[:]  # a match would reveal the names that others have given to an image
+            request.ids_only = request.brief = False  # only single, whole images are filtered by their owner
+            del request.tags[:], request.keys[:]  # a match would reveal the names that others have given
         case images.ReadImageBlobRequest():
             request.image_digest = own(request.image_digest)
         case images.BeginImageLoadRequest():

@@ -16,7 +16,7 @@ from covey.model.cluster_images import image_name
 from covey.model.objects import ClusterImage
 from covey.v1 import cluster_images_pb2 as pb
 from covey.v1 import objects_pb2
-from covey.wire.codec import from_message, to_message
+from covey.wire.codec import from_message, message_fields, to_message
 from covey.wire.method import BoundMethod, Caller, bind
 from covey.wire.services import ClusterImagesService
 from manager.api.node_calls import NodeCallServer
@@ -28,6 +28,8 @@ from manager.store.view import BY_NODE
 from .blob_relay import BlobRelay
 from .image_copier import ImageCopier
 from .image_recovery import ImageRecovery
+
+IMAGES_PER_MESSAGE = 100
 
 R = TypeVar("R")
 log = logging.getLogger(__name__)
@@ -91,6 +93,8 @@ class ImageServer:
         store = self._store
         if request.image:
             images = [catalog.find_listed(store, request.image)[0]]
+        elif request.keys:
+            images = catalog.images_with_keys(store, request.keys)
         elif request.tags:
             tagged = (catalog.image_with_name(store, tag) for tag in request.tags)
             images = list({each.id: each for each in tagged if each}.values())
@@ -98,6 +102,11 @@ class ImageServer:
             images = catalog.listed_images(store)
         if request.ids_only:
             yield pb.ListClusterImagesResponse(config_digests=[each.config.digest for each in images])
+            return
+        if request.brief:
+            for start in range(0, len(images), IMAGES_PER_MESSAGE):
+                page = images[start : start + IMAGES_PER_MESSAGE]
+                yield pb.ListClusterImagesResponse(images=map(message_fields, page))
             return
         for listed in list(catalog.describe_images(store, images)):
             yield pb.ListClusterImagesResponse(image=to_message(listed, pb.ListedImage))

@@ -117,7 +117,7 @@ def test_a_container_is_not_described_while_its_specification_has_the_value(bed:
         bundle = Bundle(bed.file("a", ""))
         bed.runtime._prepare(bed.container("a", "true", secret_variables=SECRET), bundle)
         assert sorted(places(bed)) == ["./run/files/a/config.json", "./run/files/a/variables.json"]
-        assert read_facts([bundle], sizes=False) == {}
+        assert read_facts([bundle]) == {}
         await bed.restart()
         await bed.runtime.remove("a")
         await bed.runtime.close()

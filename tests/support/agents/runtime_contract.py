@@ -270,6 +270,8 @@ async def container_details_survive_an_agent_restart(bed: Bed) -> None:
     await bed.runtime.start("a")
     await end_of(bed, "a")
     await bed.restart()
+    assert await bed.runtime.list(["a", "gone"]) == await bed.runtime.list()
+    assert not await bed.runtime.list(["gone"])
     found = await bed.runtime.describe(["a", "gone"], sizes=True)
     assert set(found) == {"a"}
     facts = found["a"]

@@ -6,7 +6,7 @@ desired state as soon as it is assigned. Tasks of the image `broken` fail.
 
 import asyncio
 import threading
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Iterable
 from concurrent.futures import Future
 from pathlib import Path
 from random import Random
@@ -84,7 +84,7 @@ def managers_line(
 class FakeCluster:
     """Runs in its own thread, like another process: `with FakeCluster(path) as cluster: ...`."""
 
-    def __init__(self, root: Path, more_bindings: Sequence[BoundMethod] = ()) -> None:
+    def __init__(self, root: Path, more_bindings: Iterable[BoundMethod] = ()) -> None:
         self.root = root
         self._more_bindings = more_bindings
         self.host = f"unix://{root}/covey.sock"

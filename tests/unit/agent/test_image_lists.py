@@ -25,6 +25,8 @@ NAMES = {"a": revision().spec.task.container.image, "b": "other:1", "c": "other:
     [
         (ListImages(), {"a": TASKS, "b": [], "c": []}, [], len(TASKS)),
         (ListImages(tags=["other:1", "absent:1"]), {"b": []}, [], 0),
+        (ListImages(keys=["c"]), {"c": []}, [], 0),
+        (ListImages(brief=True), {"a": [], "b": [], "c": []}, [], 0),
         (ListImages(ids_only=True), {}, list(NAMES), 0),
     ],
 )

@@ -96,6 +96,19 @@ class VolumesOfNode:
         asyncio.run(main())
 
 
+def test_a_brief_list_does_not_look_for_users() -> None:
+    node = VolumesOfNode()
+    node.create("data", labels={"team": "blue"})
+    node.run_container(Mount(MountKind.VOLUME, "data", "/data"))
+    (whole,), (brief,) = (
+        node.call(NodeCallRequest(list_volumes=ListVolumes(brief=each)))[0].volumes.volumes
+        for each in (False, True)
+    )
+    assert whole.users
+    whole.ClearField("users")
+    assert brief == whole
+
+
 def test_a_volume_is_not_emptied_for_a_dump_that_the_node_cannot_read(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -80,7 +80,7 @@ def test_each_open_method_has_rules() -> None:
 
 
 def test_a_pipeline_gets_no_shortcuts_in_lists_of_images() -> None:
-    request = images.ListClusterImagesRequest(tags=["bank/web"], ids_only=True)
+    request = images.ListClusterImagesRequest(tags=["bank/web"], ids_only=True, keys=["aa"], brief=True)
     check_request(Stacks().scope, request)
     assert request == images.ListClusterImagesRequest()
 

@@ -4,8 +4,9 @@ The files say when: the OCI specification is written once, when the container is
 container has started; and conmon writes the exit code when it has ended. So this works for containers of any age.
 """
 
+import asyncio
 import stat
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
@@ -15,6 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from agent.runtime.oci.bundle import Bundle, ContainerNotes, RecordedPhase
+from agent.runtime.oci.container_handle import ContainerHandle
 from agent.runtime.oci.spec import INIT_TARGET
 from agent.runtime.runtime import ContainerFacts, MountedPath
 from covey.io.trees import tree_size
@@ -52,17 +54,30 @@ class StoredSpecification(Struct, frozen=True):
     root: _Root = _Root()
 
 
-def read_facts(bundles: Sequence[Bundle], *, sizes: bool) -> dict[str, ContainerFacts]:
+async def describe_containers(
+    ids: Iterable[str],
+    handles: Mapping[str, ContainerHandle],
+    bundle_of: Callable[[str], Bundle],
+    *,
+    sizes: bool,
+) -> dict[str, ContainerFacts]:
+    """See `Runtime.describe`. The files of a container that has ended are read only once."""
+    asked = {id: handles.get(id) for id in ids}
+    found = {id: each.final_facts for id, each in asked.items() if each and each.final_facts}
+    if unread := [bundle_of(id) for id in asked if id not in found]:
+        for id, facts in (await asyncio.to_thread(read_facts, unread)).items():
+            found[id] = facts
+            if (handle := asked[id]) and handle.final and facts.started_ns and facts.finished_ns:
+                handle.final_facts = facts
+    return await with_sizes(found, {id: bundle_of(id).upper for id in found}) if sizes else found
+
+
+def read_facts(bundles: Sequence[Bundle]) -> dict[str, ContainerFacts]:
     """Read the facts about containers, by id, without those that are gone. It blocks: call it in a thread."""
-    found = {}
-    for bundle in bundles:
-        facts = _read(bundle, sizes=sizes)
-        if facts is not None:
-            found[bundle.id] = facts
-    return found
+    return {each.id: facts for each in bundles if (facts := _read(each)) is not None}
 
 
-def _read(bundle: Bundle, *, sizes: bool) -> ContainerFacts | None:
+def _read(bundle: Bundle) -> ContainerFacts | None:
     try:
         if not stat.S_ISREG((status := bundle.config.lstat()).st_mode):
             return None  # it is being created, and the link leads to its secrets
@@ -75,7 +90,7 @@ def _read(bundle: Bundle, *, sizes: bool) -> ContainerFacts | None:
         started_ns = _written_ns(bundle.record)
         if finished_ns:  # a container that ends at once may do so before its start is recorded
             started_ns = min(started_ns, finished_ns)
-    facts = facts_of(spec, read_notes(bundle), bundle.upper if sizes else None)
+    facts = facts_of(spec, read_notes(bundle))
     return replace(facts, created_ns=status.st_mtime_ns, started_ns=started_ns, finished_ns=finished_ns)
 
 
@@ -95,11 +110,10 @@ def volumes_of(bundle: Bundle, directory: Path) -> tuple[str, ...]:
     return tuple(sorted({each.parent.name for each in sources if each.parent.parent == directory}))
 
 
-def facts_of(spec: StoredSpecification, notes: ContainerNotes, upper: Path | None = None) -> ContainerFacts:
-    """Describe a container, without times. With its `upper` layer, sizes are measured, which blocks."""
+def facts_of(spec: StoredSpecification, notes: ContainerNotes) -> ContainerFacts:
+    """Describe a container, without times and sizes."""
     process = spec.process
     args = process.args[2:] if process.args[:1] == (INIT_TARGET,) else process.args
-    written = tree_size(upper) if upper else 0
     return ContainerFacts(
         args=args,
         env=process.env,
@@ -113,9 +127,20 @@ def facts_of(spec: StoredSpecification, notes: ContainerNotes, upper: Path | Non
         exposed_ports=notes.exposed_ports,
         entrypoint=notes.entrypoint,
         log_origin=notes.log_origin,
-        written_bytes=written,
-        total_bytes=written + sum(map(_layer_size, notes.layers)) if upper else 0,
+        layers=notes.layers,
     )
+
+
+async def with_sizes(
+    facts: Mapping[str, ContainerFacts], uppers: Mapping[str, Path]
+) -> dict[str, ContainerFacts]:
+    """Measure containers, by id, that have these upper layers."""
+
+    def measured(each: ContainerFacts, upper: Path) -> ContainerFacts:
+        written = tree_size(upper)
+        return replace(each, written_bytes=written, total_bytes=written + sum(map(_layer_size, each.layers)))
+
+    return await asyncio.to_thread(lambda: {id: measured(each, uppers[id]) for id, each in facts.items()})
 
 
 def read_notes(bundle: Bundle) -> ContainerNotes:

@@ -34,7 +34,14 @@ from covey.model.volumes import ANONYMOUS_LABEL
 from covey.trash.entries import TrashKind, TrashNote
 from covey.trash.folders import CONTAINER, FILES, TRASH, future_id, names_in
 
-from .container_facts import StoredSpecification, facts_of, read_facts, read_notes, read_specification
+from .container_facts import (
+    StoredSpecification,
+    facts_of,
+    read_facts,
+    read_notes,
+    read_specification,
+    with_sizes,
+)
 from .container_files import files_of_kept, files_of_running
 from .kept_logs import keep_log, kept_logs
 from .layer_changes import has_written_files, layer_changes
@@ -163,9 +170,7 @@ class KeptStore:
             return
         last = self.containers[id].last_run
         if last is not None and last.container_id == bundle.id and last.exit is None:
-            facts = (await asyncio.to_thread(read_facts, [bundle], sizes=False)).get(
-                bundle.id, ContainerFacts()
-            )
+            facts = (await asyncio.to_thread(read_facts, [bundle])).get(bundle.id, ContainerFacts())
             finished_ns = max(facts.finished_ns or time.time_ns(), last.started_ns)
             await self._save_run(id, replace(last, finished_ns=finished_ns, exit=handle.observed().exit))
         async with self._moving[id]:
@@ -179,7 +184,7 @@ class KeptStore:
         handles = [self._handles[id] for id in container_ids if not self._handles[id].owner_id]
         for handle in handles:
             handle.owner_id = owner.id
-        facts = await asyncio.to_thread(read_facts, [each.bundle for each in handles], sizes=False)
+        facts = await asyncio.to_thread(read_facts, [each.bundle for each in handles])
         if facts and container_ids[-1] in facts:
             await self._trash_older(owner.id, facts[container_ids[-1]].created_ns)
         if facts and not (self._directory / owner.id / "upper").exists():
@@ -250,16 +255,17 @@ class KeptStore:
 
     # --- what people ask for ---
 
-    async def describe(self, owner_id: str, *, sizes: bool = False) -> ContainerFacts:
+    async def describe(
+        self, owner_ids: Sequence[str], *, sizes: bool = False
+    ) -> Mapping[str, ContainerFacts]:
         """See `KeptFiles.describe`."""
-        record = self._get(owner_id)
-        if sizes:
-            facts = await asyncio.to_thread(facts_of, record.specification, record.notes, self._upper(record))
-        else:
-            facts = facts_of(record.specification, record.notes)
+        found = {id: self._facts(self._get(id)) for id in owner_ids}
+        return await with_sizes(found, {id: self._upper(self._get(id)) for id in found}) if sizes else found
+
+    def _facts(self, record: _KeptRecord) -> ContainerFacts:
         last = record.container.last_run or ContainerRun("", 0)
         return replace(
-            facts,
+            facts_of(record.specification, record.notes),
             created_ns=record.container.created_ns,
             started_ns=last.started_ns,
             finished_ns=last.finished_ns,

@@ -43,7 +43,7 @@ class VolumeHolders:
             return True
 
         def is_bound() -> bool:
-            facts, real = read_facts([each.bundle for each in living], sizes=False).values(), data.resolve()
+            facts, real = read_facts([each.bundle for each in living]).values(), data.resolve()
             return any(Path(m.source).resolve().is_relative_to(real) for each in facts for m in each.mounts)
 
         return await asyncio.to_thread(is_bound)
