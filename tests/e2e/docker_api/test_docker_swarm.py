@@ -117,7 +117,8 @@ def test_docker_creates_changes_and_leaves_a_cluster(hosts: DevCluster) -> None:
     hosts.until("its manager's end", lambda: "not a swarm manager" in docker(w1, "node", "ls").stderr)
 
     # leave, and begin anew
-    assert shown(w1, "swarm", "leave") == ["Node left the swarm."]
+    # The manager closes its socket before its process ends. Until then, coveyd refuses.
+    hosts.until("w1 to leave", lambda: docker(w1, "swarm", "leave").stdout == "Node left the swarm.\n")
     assert shown(w2, "swarm", "leave") == ["Node left the swarm."]
     response, _ = ask(m1, "/swarm/leave", "POST")
     assert response.status == 503, "the last manager"
