@@ -56,6 +56,7 @@ from .dockerfile import BuildStep, Dockerfile, parse
 from .stage_state import StageBase
 
 SETTINGS_VARIABLE = "CONTAINERS_REGISTRIES_CONF"
+_INSPECT = ("inspect", "--type=image", "--")
 _OPEN_FILES = 1_048_576
 _SEARCH = "unqualified-search-registries"
 
@@ -94,6 +95,7 @@ class Buildah:
         if settings := registry_settings(environment, forwards):
             self._environment[SETTINGS_VARIABLE] = self._write("registries.conf", settings)
         self._images, self._stage_ids = dict[tuple[str, str], StageBase](), dict[str, str]()
+        self._inspected = dict[str, str]()  # by id
         self._version, self._lock_file, self._output = "", folder / "lock", BuildahOutput(parse(""))
         self._version_number: Version = (0, 0)
         self._generations = CacheGenerations(folder, renews=False)
@@ -107,9 +109,10 @@ class Buildah:
         dockerfile = parse(self._build.read_dockerfile())
         index = dockerfile.target("".join(self._build.values("target")))
         self._build, dockerfile = _with_labels_as_steps(self._build, dockerfile, index)
-        found = re.search(r"(\d+)\.(\d+)\S*", self._ask("--version"))
+        info = json.loads(self._ask("info", "-d"))  # which adds the version
+        found = re.search(r"(\d+)\.(\d+)\S*", info["debug"]["buildah version"])
         self._version, version = (found[0], (int(found[1]), int(found[2]))) if found else ("", (0, 0))
-        store = json.loads(self._ask("info"))["store"]
+        store = info["store"]
         self._version_number, self._output = version, BuildahOutput(dockerfile)
         self._lock_file = Path(store["GraphRoot"], "covey-caches.lock")
         self._generations = CacheGenerations(
@@ -208,22 +211,15 @@ class Buildah:
         return self._images[name, platform]
 
     def _described(self, image_id: str) -> dict[str, Any]:
-        return dict(json.loads(json.loads(self._ask("inspect", "--type=image", image_id))["Config"]))
+        answer = self._inspected.get(image_id) or self._ask(*_INSPECT, image_id)
+        self._inspected[image_id] = answer
+        return dict(json.loads(json.loads(answer)["Config"]))
 
     def _stored(self, name: str, platform: str) -> str:
         """Return the id of the store's image of a name, if there is one and it is for this platform."""
-        argv = ["buildah", "pull", "--quiet", "--policy=never", "--", name]
-        # A missing image is no error here. If more is wrong, the pull that follows says so.
-        with (
-            tempfile.TemporaryFile(dir=self._folder) as answer,
-            open(os.devnull, "w") as unheard,
-            redirect_stderr(unheard),
-        ):
-            if run_builder(argv, self._environment, quiet=False, answer=answer):
-                return ""
-            answer.seek(0)
-            image_id = answer.read().decode().split()[-1]
-        has = self._described(image_id)
+        if not (answer := self._try("pull", "--quiet", "--policy=never", "--", name)):
+            return ""
+        has = self._described(image_id := answer.split()[-1])
         system, _, rest = platform.partition("/")
         machine, _, variant = rest.partition("/")
         wanted = (system, architecture(machine), variant or has.get("variant"))
@@ -246,13 +242,15 @@ class Buildah:
         return self._ask("pull", *options, "--", name, failure=failure).split()[-1]
 
     @property
-    def base_ids(self) -> set[str]:
-        """The ids of the images that the Dockerfile has named so far."""
-        return {f"sha256:{each.id}" for each in self._images.values()}
+    def base_layers(self) -> dict[str, list[str]]:
+        """The diff ids of the images that the Dockerfile has named so far, by their ids."""
+        ids = (each.id for each in self._images.values())
+        return {f"sha256:{each}": self._described(each)["rootfs"].get("diff_ids") or [] for each in ids}
 
     def has(self, image_id: str) -> bool:
         """Return whether an image is in buildah's store."""
-        return image_id in self._ask("images", "--all", "--quiet", "--no-trunc")
+        self._inspected[image_id] = self._try(*_INSPECT, image_id)
+        return bool(self._inspected[image_id])
 
     def load(self, archive: Path) -> str:
         """Put the image of an archive into buildah's store, and return its id."""
@@ -385,6 +383,18 @@ class Buildah:
         with tempfile.TemporaryFile(dir=self._folder) as answer:
             if code := run_builder(["buildah", *words], self._environment, quiet=self._quiet, answer=answer):
                 raise failure or build_failed(self._what, "buildah", code)
+            answer.seek(0)
+            return answer.read().decode()
+
+    def _try(self, *words: str) -> str:
+        """Ask about an image that may be missing; then return nothing. If more is wrong, fetching it says so."""
+        with (
+            tempfile.TemporaryFile(dir=self._folder) as answer,
+            open(os.devnull, "w") as unheard,
+            redirect_stderr(unheard),
+        ):
+            if run_builder(["buildah", *words], self._environment, quiet=False, answer=answer):
+                return ""
             answer.seek(0)
             return answer.read().decode()
 

@@ -28,12 +28,12 @@ _IS_COVEY = "docker talks to Covey (`docker build` builds on that manager)"
 class Builder:
     """A builder: `buildah` or `docker`, and the environment in which it works.
 
-    `base_ids` collects the images that buildah has built on.
+    `base_layers` collects the diff ids of the images that buildah has built on, by their ids.
     """
 
     program: str
     environment: Mapping[str, str] = field(repr=False)
-    base_ids: set[str] = field(default_factory=set[str])
+    base_layers: dict[str, list[str]] = field(default_factory=dict[str, list[str]])
 
     def build(
         self,
@@ -54,7 +54,7 @@ class Builder:
             if self.program == "buildah":
                 buildah = Buildah(build, what, environment, forwards, folder, quiet=quiet, bases=bases)
                 image_id = buildah.build()
-                self.base_ids.update(buildah.base_ids)
+                self.base_layers.update(buildah.base_layers)
                 return image_id
             argv = ["docker", "build", f"--iidfile={folder / 'id'}", *_docker_arguments(build, folder)]
             reads_input = STANDARD_INPUT in (build.context, build.dockerfile)

@@ -1,7 +1,7 @@
 """Brings the cluster's images into buildah's store, as bases, and built images into the cluster."""
 
 import asyncio
-from collections.abc import Container, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing
 from functools import partial
 from pathlib import Path
@@ -16,7 +16,7 @@ from covey.client.image_loads import LoadedImage, OnProgress, load_image, load_i
 from covey.client.manager_connection import open_manager
 from covey.errors import NotFound
 from covey.ids import SHORT_LENGTH
-from covey.images.archives.reading import SourcedLayer, plain_layer, read_configuration
+from covey.images.archives.reading import SourcedLayer, plain_layer
 from covey.model.cluster_images import ClusterImage, ListedImage, find_image, is_pinned_name
 
 from .buildah import BaseRequest, Buildah
@@ -86,7 +86,7 @@ def send_built(
             stack = AsyncExitStack()
             try:
                 channel = loop.run(stack.enter_async_context(open_manager(host)))
-                known = loop.run(_known_layers(ClusterImages(channel), kept, builder.base_ids))
+                known = loop.run(_known_layers(ClusterImages(channel), kept, builder.base_layers))
                 return loop.run(
                     load_image(channel, export_image(builder, built_id, known, folder), names, progress)
                 )
@@ -95,7 +95,7 @@ def send_built(
 
 
 async def _known_layers(
-    images: ClusterImages, kept: Sequence[ListedImage], base_ids: Container[str]
+    images: ClusterImages, kept: Sequence[ListedImage], base_layers: Mapping[str, Sequence[str]]
 ) -> dict[str, SourcedLayer]:
     """Return the layers that the cluster can supply, by diff id.
 
@@ -109,9 +109,10 @@ async def _known_layers(
         for image in available
         for layer in image.layers
     }
-    for base in (each for each in available if each.config.digest in base_ids):
-        diff_ids = read_configuration(await images.configuration(base.id)).diff_ids
-        found.update(zip(diff_ids, await kept_layers(images, base), strict=True))
+    for base in available:
+        diff_ids = list(base_layers.get(base.config.digest, ()))
+        if diff_ids and diff_ids != [layer.digest for layer in base.layers]:
+            found.update(zip(diff_ids, await kept_layers(images, base), strict=True))
     return found
 
 

@@ -9,10 +9,12 @@ from pathlib import Path
 
 import pytest
 
+from covey.builds.buildah import BaseRequest, Buildah
 from covey.builds.builder import Builder
 from covey.builds.builder_process import Build
 from covey.errors import Refused
 from tests.support.images.buildah import private_buildah
+from tests.support.processes.fake_programs import machine_with
 
 pytestmark = pytest.mark.root
 BASE = """FROM scratch
@@ -86,3 +88,21 @@ def test_a_file_that_docker_leaves_out_is_not_copied(shop: Workshop) -> None:
         shop.build("FROM scratch\nCOPY certs /\n")
     rules.write_text("certs/*.pem\n!certs/**\n")
     shop.build("FROM scratch\nCOPY certs /\n")
+
+
+def test_buildah_is_asked_once_about_itself_and_once_about_a_base(shop: Workshop, tmp_path: Path) -> None:
+    base_id = shop.build("FROM scratch\nCOPY busybox /\n").removeprefix("sha256:")
+    path = shop.builder.environment["PATH"]
+    noting = f'echo $1 >>{tmp_path}/calls; exec {shutil.which("buildah", path=path)} "$@"'
+    variables = {"PATH": f"{machine_with(tmp_path, buildah=noting)['PATH']}:{path}"}
+    builder = Builder("buildah", {**shop.builder.environment, **variables})
+
+    def base(buildah: Buildah, _wanted: BaseRequest) -> str:
+        assert buildah.has(base_id)
+        assert not buildah.has("0" * 64)
+        return base_id
+
+    build = Build(str(shop.context), dockerfile_text="FROM localhost/other\nCOPY Dockerfile /\n")
+    builder.build(build, "app", None, quiet=True, bases=base)
+    assert (tmp_path / "calls").read_text().split() == ["info", "inspect", "inspect", "build"]
+    assert [len(each) for each in builder.base_layers.values()] == [1]

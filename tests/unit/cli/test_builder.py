@@ -90,7 +90,7 @@ def runs(pid: str) -> bool:
 
 def test_sigterm_ends_the_builder_with_its_step_and_removes_its_folder(tmp_path: Path) -> None:
     builds = f"trap '' TERM; /bin/sleep {TIMEOUT_S * 4} & trap - TERM; echo $$ $! >{tmp_path}/pid; wait"
-    info = json.dumps({"store": {"GraphRoot": str(tmp_path)}})
+    info = json.dumps({"debug": {"buildah version": "1.28.2"}, "store": {"GraphRoot": str(tmp_path)}})
     program = f"[ $1 = info ] && echo '{info}'; [ $1 = build ] || exit 0; {builds}"
     variables = machine_with(tmp_path, buildah=program) | {"TMPDIR": str(tmp_path)}
     (tmp_path / "Dockerfile").write_text("FROM scratch\n")
