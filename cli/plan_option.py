@@ -14,7 +14,6 @@ from covey.client.retry import retry_on_conflict
 from covey.client.views import NodePlan, Plan, ServiceDetail, StackStep
 from covey.model.specs import NodeSpec, ServiceSpec
 from covey.model.volume_moves import PlannedMove
-from covey.wording.hidden_values import HiddenValues, without_values
 from covey.wording.plan import describe_node_plan, only_a_plan, plan_text
 
 from .app import print_warnings, run
@@ -57,6 +56,8 @@ def shown_steps(
     variables: Iterable[tuple[str, str]] | None = None,
 ) -> tuple[StackStep, ...]:
     """Return the steps of a stack's plan without values, unless asked. `specs` and `variables` are the files'."""
+    from covey.wording.hidden_values import HiddenValues, without_values  # here, because only plans need it
+
     if shows_values():
         return tuple(steps)
     changes = (change for step in steps for change in step.changes)
@@ -80,6 +81,8 @@ async def request_and_print_plan(
 
 def print_plan(plan: Plan, spec: ServiceSpec) -> None:
     """Print the plan for a service."""
+    from covey.wording.hidden_values import without_values  # here, because only plans need it
+
     print_warnings(plan.warnings)
     if not shows_values():
         plan = replace(plan, changes=without_values(plan.changes))

@@ -9,7 +9,6 @@ too, but not loaded. A base whose name has a registry host is then looked up lik
 import dataclasses
 import os
 from collections.abc import Mapping, Sequence
-from enum import Enum, auto
 
 from click import echo
 from msgspec.structs import replace
@@ -37,23 +36,12 @@ from covey.model.states import PullPolicy
 from covey.parse import build_options
 
 from .build_order import bases_in_dockerfile, build_order, service_contexts
+from .build_scope import Builds
 from .file_warnings import FileWarnings
 from .refused_files import warnings_before_errors
 
 _NOT_BUILT_YET = f"sha256:{'0' * 64}"
 """Stands for an image in a plan, so that no registry is asked for its name."""
-
-
-class Builds(Enum):
-    """Which of the services with `build` a deploy builds."""
-
-    NONE = auto()
-    """As `compose up --no-build`: none, but those that were built are used."""
-    NEEDED = auto()
-    """Those without `image`, if the cluster lacks theirs. Docker's stacks take all others from a registry."""
-    MISSING = auto()
-    """As Compose: those with `pull_policy: build`, and all whose image is in no named registry nor in the cluster."""
-    ALL = auto()
 
 
 def with_pull_flag(loaded: LoadedStack, pull: str) -> LoadedStack:

@@ -19,8 +19,9 @@ from covey.model.routing.routes import route_key
 from covey.model.specs import ServiceSpec
 from covey.model.stacks import StackMaker, StackSpecs, stack_of
 
-from .builds import Builds, with_built_images, with_planned_images
+from .build_scope import Builds
 from .file_warnings import FileWarnings
+from .leaving_networks import wait_for_networks
 from .makers import check_maker
 from .mounted_files import mounted_file_notes
 from .prerequisites import (
@@ -29,9 +30,6 @@ from .prerequisites import (
     check_relative_binds,
 )
 from .reading import ReadStack
-from .remove import wait_for_networks
-from .rollback import report_mixed_releases, report_without_release
-from .wait import wait_for_stack
 
 
 def deploy_stack(
@@ -54,31 +52,39 @@ def deploy_stack(
         print_notes(mounted_file_notes(specs, done))
     others = left_over(done, specs)
     own = [step for step in done.steps if step not in others]
-    is_left_to_leader = restores and done.release > 0
-    goes_on = (
-        f"If release {done.release} fails, it is still rolled back."
-        if done.release
-        else "Nothing will be pruned."
-    )
-    if not detach and not wait_for_stack(
-        host,
-        name,
-        own,
-        quiet=quiet,
-        judges=True,
-        release=done.release,
-        rolls_back=is_left_to_leader,
-        interrupted=goes_on if restores else "",
-    ):
-        if not done.release:
-            report_without_release(host, name, restores=restores)
-        report_mixed_releases(host, name, done.release)  # a rollback does not undo earlier failed deploys
-        raise SomeFailedError
-    if prune and restores and others and not is_left_to_leader:
+    if not detach:
+        _wait(host, name, own, done.release, restores=restores, quiet=quiet)
+    if prune and restores and others and not done.release:  # with a release, that is left to the leader
         _remove_others(host, name, specs, done.warnings, quiet=quiet)
     if not quiet:
         print_urls(host, {spec.name for spec in specs.services})
         print_routes(host, specs.services)
+
+
+def _wait(
+    host: Host, name: str, steps: Sequence[StackStep], release: int, *, restores: bool, quiet: bool
+) -> None:
+    """Wait for the steps of a deploy. If they fail, say what to do, and raise `SomeFailedError`."""
+    from .rollback import report_mixed_releases, report_without_release  # here, because of --detach
+    from .wait import wait_for_stack
+
+    goes_on = (
+        f"If release {release} fails, it is still rolled back." if release else "Nothing will be pruned."
+    )
+    if not wait_for_stack(
+        host,
+        name,
+        steps,
+        quiet=quiet,
+        judges=True,
+        release=release,
+        rolls_back=restores and release > 0,
+        interrupted=goes_on if restores else "",
+    ):
+        if not release:
+            report_without_release(host, name, restores=restores)
+        report_mixed_releases(host, name, release)  # a rollback does not undo earlier failed deploys
+        raise SomeFailedError
 
 
 def _remove_others(host: Host, name: str, specs: StackSpecs, warned: Sequence[str], *, quiet: bool) -> None:
@@ -100,8 +106,16 @@ def prepare_stack(host: Host, read: ReadStack, builds: Builds, *, quiet: bool) -
 
     _warn_of_files(read, warnings := FileWarnings(host, read.name))
     run(check)
-    specs = with_built_images(host, read.name, read.loaded, read.specs, builds, warnings, quiet=quiet)
+    specs = read.specs
+    if _has_builds(read):
+        from .builds import with_built_images  # here, because it brings the builders
+
+        specs = with_built_images(host, read.name, read.loaded, specs, builds, warnings, quiet=quiet)
     return replace(specs, known_warnings=tuple(sorted(warnings.digests)))
+
+
+def _has_builds(read: ReadStack) -> bool:
+    return any(each.build for each in (*read.loaded.stack.services.values(), *read.loaded.unchosen.values()))
 
 
 def _warn_of_files(read: ReadStack, warnings: FileWarnings) -> None:
@@ -169,9 +183,12 @@ def _leaving(name: str, specs: StackSpecs, present: Sequence[ServiceDetail]) -> 
 
 def print_plan(host: Host, read: ReadStack, builds: Builds, resolve: ResolveImages, *, prune: bool) -> None:
     """Print what a deploy would build and change."""
-    name = read.name
+    name, specs = read.name, read.specs
     _warn_of_files(read, warnings := FileWarnings())
-    specs = with_planned_images(host, name, read.loaded, read.specs, builds, warnings)
+    if _has_builds(read):
+        from .builds import with_planned_images  # here, because it brings the builders
+
+        specs = with_planned_images(host, name, read.loaded, specs, builds, warnings)
 
     async def work() -> StackDeployment:
         async with connect(host) as cluster:

@@ -5,21 +5,19 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress
 from functools import partial
 
-from cli.app import for_each, print_notes, print_warnings
+from cli.app import for_each, print_warnings
 from cli.show.service_convergence import unconfirmed_stops
 from cli.undo import preview_removal, undo_note
 from cli.wait_for import stop_target
-from covey import limits
 from covey.client.cluster import ClusterClient
 from covey.client.views import ServiceDetail
 from covey.errors import FailedPrecondition, NotFound
-from covey.io.waiting import Poll
 from covey.model.routing.access import access_of
 from covey.model.stacks import stack_of
 from covey.model.states import FileKind
 from covey.wording.text import enum_text
 
-NETWORK_POLL_MS = 200  # while a network is being removed
+from .leaving_networks import wait_for_networks
 
 
 async def remove_stack(cluster: ClusterClient, name: str, *, wait: bool) -> bool:
@@ -88,24 +86,3 @@ async def _wait_removed(cluster: ClusterClient, name: str, services: Sequence[Se
             "shows where they are"
         ) from None
     return [warning for warnings in found for warning in warnings]
-
-
-async def wait_for_networks(cluster: ClusterClient, names: set[str]) -> None:
-    """Wait until networks that are being removed are gone, because their names are taken until then."""
-    poll, told = Poll(NETWORK_POLL_MS / 1000, limits.converge_stop_margin_s), False
-    while True:
-        left = [
-            item.spec.name
-            for item in await cluster.networks()
-            if item.pending_delete and item.spec.name in names
-        ]
-        if not left:
-            return
-        if not told:
-            print_notes([f"waiting for the last tasks on {', '.join(left)}, which is being removed"])
-            told = True
-        if not await poll.again():
-            raise FailedPrecondition(
-                f"network {left[0]} is still being removed after {limits.converge_stop_margin_s:.0f} s; "
-                f"`covey network inspect {left[0]}` shows what it waits for"
-            )

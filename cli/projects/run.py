@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from cli.deploy.builds import Builds
+from cli.deploy.build_scope import Builds
 from cli.deploy.reading import ReadStack
 from cli.deploy.wait import wait_for_stack
 from covey.errors import FailedPrecondition

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from cli.app import print_notes, print_warnings, run
 from cli.compose import DeployScope
-from cli.deploy.builds import Builds
+from cli.deploy.build_scope import Builds
 from cli.deploy.deployment import orphans, prepare_stack, print_messages, print_plan, send_stack
 from cli.deploy.grants import GrantChanges
 from cli.deploy.mounted_files import mounted_file_notes

@@ -1,11 +1,15 @@
 """Shows in one line how far a volume or an image has come on its way."""
 
-from covey.client.image_loads import BlobProgress
-from covey.client.volume_moves import MoveStep
+from typing import TYPE_CHECKING
+
 from covey.model.quantity import data_size
 
 from ..app import print_warnings
 from .screen import Screen
+
+if TYPE_CHECKING:
+    from covey.client.image_loads import BlobProgress
+    from covey.client.volume_moves import MoveStep
 
 
 class MoveDisplay(Screen):
@@ -13,7 +17,7 @@ class MoveDisplay(Screen):
 
     _step = ""
 
-    def show(self, step: MoveStep) -> None:
+    def show(self, step: "MoveStep") -> None:
         """Show what the move is doing now."""
         is_new, self._step = step.text != self._step, step.text
         if is_new or step.done_bytes:
@@ -27,7 +31,7 @@ class ImageDisplay(Screen):
         super().__init__(quiet, err=True)
         self._step = ""
 
-    def show(self, progress: BlobProgress) -> None:
+    def show(self, progress: "BlobProgress") -> None:
         """Show a step, or its warning."""
         if progress.warning:
             print_warnings([progress.warning])
@@ -36,7 +40,7 @@ class ImageDisplay(Screen):
         self.status(_image_text(progress), at_once=is_new and self.redraws)
 
 
-def _move_text(step: MoveStep) -> str:
+def _move_text(step: "MoveStep") -> str:
     """Describe a step. An archive has headers and lacks unused parts of blocks, so the total is only an estimate."""
     if not step.done_bytes and step.total_bytes < 0:
         return step.text
@@ -44,7 +48,7 @@ def _move_text(step: MoveStep) -> str:
     return f"{step.text}: {data_size(step.done_bytes)}{total}"
 
 
-def _image_text(progress: BlobProgress) -> str:
+def _image_text(progress: "BlobProgress") -> str:
     """Describe a step: `Sending layers: 12MB of 200MB`."""
     if not progress.done_bytes and not progress.total_bytes:
         return progress.step

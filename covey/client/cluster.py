@@ -5,7 +5,6 @@ from contextlib import aclosing, asynccontextmanager, suppress
 from typing import TYPE_CHECKING
 
 from covey import limits
-from covey.derived.known_copies import KnownCopy
 from covey.errors import Unsupported
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.diagnosis.audit import AuditReport
@@ -63,6 +62,7 @@ from .views import (
 )
 
 if TYPE_CHECKING:
+    from covey.derived.known_copies import KnownCopy
     from covey.wire.channel import Channel
 
 
@@ -263,8 +263,10 @@ class ClusterClient:
         request = pb.MoveStandbysRequest(node_id=node_id)
         await retry_unavailable(lambda: self._channel.call(ControlService.move_standbys, request))
 
-    async def list_known_copies(self, volumes: Sequence[str] = ()) -> list[KnownCopy]:
+    async def list_known_copies(self, volumes: Sequence[str] = ()) -> list["KnownCopy"]:
         """Return all copies of these volumes, or of all: by name, the best first. It needs a leader."""
+        from covey.derived.known_copies import KnownCopy  # here, because it brings the rules for all copies
+
         pages = await self._pages(
             ControlService.list_known_copies, pb.ListKnownCopiesRequest(volumes=volumes)
         )

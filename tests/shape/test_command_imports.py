@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from pathlib import Path
 
 _FOR_CALLS = {"asyncio", "google.protobuf", "grpc", "msgspec"}
 _FOR_OTHER_COMMANDS = {
@@ -11,12 +12,15 @@ _FOR_OTHER_COMMANDS = {
     "covey.client.certificate_files",
     "covey.client.ssh_tunnel",
     "cli.compose",
+    "cli.undo",
+    "covey.derived.known_copies",
     "covey.docker_json",
     "covey.identity",
     "covey.io.logs",
     "covey.images.registry",
     "covey.model.backups",
     "covey.model.templates.template",
+    "covey.wording.hidden_values",
     "cronsim",
     "cryptography",
     "devcluster.commands",
@@ -76,3 +80,16 @@ def test_plain_commands_import_only_what_they_need() -> None:
     for words, imported in zip(_PLAIN, for_plain, strict=True):
         assert imported >= _FOR_CALLS, words
         assert not sorted(imported & _FOR_OTHER_COMMANDS), f"{words}: import these where they are used"
+
+
+def test_a_deploy_imports_neither_builders_nor_displays_that_it_does_not_use(tmp_path: Path) -> None:
+    (file := tmp_path / "stack.yml").write_text("services: {web: {image: localhost/web}}")
+    (imported,) = _imported(f"stack deploy --detach -c {file} app")
+    assert imported >= _FOR_CALLS
+    assert not imported & {"cli.deploy.remove", "cli.deploy.wait", "covey.builds", "rich", "zoneinfo"}
+
+
+def test_a_build_imports_nothing_for_volumes_or_terminals() -> None:
+    (imported,) = _imported("build --help")
+    assert "covey.builds.builder" in imported
+    assert not imported & {"covey.client.volume_moves", "rich"}

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cli import app, option_headings
 from cli.compose import DeployScope
-from cli.deploy.builds import Builds
+from cli.deploy.build_scope import Builds
 from cli.deploy.grants import GrantChanges
 from cli.deploy.prerequisites import written_folders
 from cli.docker_compat import OneOffCommand

@@ -12,7 +12,8 @@ from click import echo
 from cli import option_headings
 from cli.app import INTERRUPTED, SomeFailedError, as_usage_error, run
 from cli.compose import DeployScope
-from cli.deploy.builds import Builds, with_pull_flag
+from cli.deploy.build_scope import Builds
+from cli.deploy.builds import with_pull_flag
 from cli.deploy.grants import GrantChanges
 from cli.deploy.reading import ReadStack
 from cli.deploy.rollback import report_mixed_releases

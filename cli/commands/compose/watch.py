@@ -7,7 +7,7 @@ import click
 
 from cli.app import INTERRUPTED, run
 from cli.compose import DeployScope
-from cli.deploy.builds import Builds
+from cli.deploy.build_scope import Builds
 from cli.deploy.grants import GrantChanges
 from cli.interrupts import sigterm_interrupts
 from cli.options import example

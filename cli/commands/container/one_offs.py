@@ -21,7 +21,6 @@ from cli.options import (
 from cli.run_task import TaskRun, check_terminal, with_exit_code
 from cli.show.one_offs import one_offs_text
 from cli.show.templates import ListTemplate
-from cli.undo import preview_removal, undo_note
 from covey.client.cluster import ClusterClient, connect
 from covey.client.host import Host
 from covey.client.one_offs import IsService, OneOffs, OneOffTask
@@ -165,6 +164,7 @@ async def _start_attached(host: Host, name: str, interactive: bool) -> int:
 @click.pass_obj
 def rm(host: Host, names: tuple[str, ...], force: bool, volumes: bool) -> None:
     """Remove containers, with their logs. The files that they have changed go to the trash."""
+    from cli.undo import preview_removal, undo_note  # here, because the lists need none of it
 
     async def remove(cluster: ClusterClient, found: OneOffTask) -> None:
         preview = await preview_removal(cluster, found.id, volumes=volumes)
@@ -188,6 +188,8 @@ def container() -> None:
 @click.pass_obj
 def prune(host: Host, force: bool) -> None:
     """Remove all stopped single containers."""
+    from cli.undo import preview_removal, undo_note  # here, because the lists need none of it
+
     if not (
         force or click.confirm("Remove all stopped single containers, with their files and logs?", err=True)
     ):

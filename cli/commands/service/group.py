@@ -24,7 +24,6 @@ from cli.options import (
 from cli.print_service_list import print_service_list
 from cli.show.jsonable import json_array
 from cli.show.templates import ListTemplate
-from cli.undo import preview_removal, undo_note
 from covey.client.cluster import connect
 from covey.client.host import Host
 from covey.gotemplate import Template
@@ -138,6 +137,7 @@ def inspect(host: Host, services: tuple[str, ...], readable: bool, form: str | T
 @click.pass_obj
 def rm(host: Host, services: tuple[str, ...]) -> None:
     """Remove one or more services. Their tasks are stopped in the background."""
+    from cli.undo import preview_removal, undo_note  # here, because the lists need none of it
 
     async def work() -> None:
         async with connect(host) as cluster:

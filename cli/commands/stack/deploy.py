@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import click
 
 from cli import option_headings
-from cli.deploy.builds import Builds
+from cli.deploy.build_scope import Builds
 from cli.deploy.deployment import (
     deploy_stack,
     print_plan,

@@ -23,8 +23,6 @@ from cli.options import (
     quiet_ids,
     stale,
 )
-from cli.print_service_list import print_service_list
-from cli.print_tasks import print_tasks
 from cli.show.docker_fields import STACK_HEADERS
 from cli.show.jsonable import json_array
 from cli.show.templates import ListTemplate
@@ -96,6 +94,7 @@ def ls(host: Host, form: str | ListTemplate) -> None:
 @click.pass_obj
 def services(host: Host, name: str, filters: Filters, form: str | ListTemplate, quiet: bool) -> None:
     """List the services of a stack."""
+    from cli.print_service_list import print_service_list  # here, because a deploy does not need it
 
     async def work() -> None:
         async with connect(host) as cluster:
@@ -116,6 +115,7 @@ def services(host: Host, name: str, filters: Filters, form: str | ListTemplate, 
 @click.pass_obj
 def ps(host: Host, /, name: str, **options: Any) -> None:
     """List the tasks of a stack, with their errors."""
+    from cli.print_tasks import print_tasks  # here, because a deploy does not need it
 
     async def work() -> None:
         async with connect(host) as cluster:

@@ -7,7 +7,6 @@ refused. When the clocks change, a schedule with `*` for the minute or hour keep
 from collections.abc import Iterator
 from datetime import UTC, datetime, tzinfo
 from functools import cache
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
 from cronsim import CronSim, CronSimError
 
@@ -78,6 +77,8 @@ def zone_spelling(name: str) -> str:
 
 @cache
 def _zones_by_lower_case() -> dict[str, str]:
+    from zoneinfo import available_timezones  # here, because it loads all of sysconfig
+
     return {name.lower(): name for name in available_timezones()}
 
 
@@ -94,6 +95,8 @@ def zone_of(name: str) -> tzinfo:
     """Return a time zone. Raises `InvalidArgument` if this host does not know it."""
     if name in ("", "UTC"):
         return UTC
+    from zoneinfo import ZoneInfo, ZoneInfoNotFoundError  # here, because it loads all of sysconfig
+
     try:
         if name[0].isupper():  # `localtime` is another zone on each manager
             return ZoneInfo(name)
