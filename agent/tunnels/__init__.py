@@ -34,7 +34,7 @@ Which file does what
 --------------------
 - `tunnels`: the interface, `Tunnels`.
 - `node_tunnels`: runs it all. At each change, and each second, it reads the host, lets the files below decide, and
-  applies the steps.
+  applies the steps. At rest it does so every ten seconds, and when the kernel tells of a change.
 - `key_rotation`: which keys the node has, with new ones if the host's clock was set back.
 - `handshake_retry`, `unreachable_peers`: when to repeat a handshake, and which peers do not answer.
 - `desired`, `guard`, `state`: the devices, peers, routes and firewall rules that there should be, as data.

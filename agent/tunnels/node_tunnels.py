@@ -2,16 +2,18 @@
 
 Every pass reads the host first, since a process may have ended or a peer may have answered at any time; then it decides
 (`KeyRotation`, `HandshakeRetry`, `desired`, `plan`), and applies the steps. There is a pass when something is asked for,
-and one every second.
+and one every second. While nothing is under way, most of those are left out, unless the kernel tells of a change.
 """
 
 # shell: runs all tunnel work on one thread, and looks after the tunnels every second
 
 import asyncio
+import itertools
 import logging
 import time
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TypeVar
@@ -34,6 +36,7 @@ from .desired import LocalNode, desired, guard
 from .guard import GuardDrops, digest
 from .handshake_retry import HandshakeRetry
 from .io import devices, guard_table, keys
+from .io.host_changes import HostChanges
 from .io.underlay import mtu_of
 from .io.wireguard import TunnelFault, Unguarded, WireGuard
 from .key_rotation import ClockSteps, KeyPair, KeyRotation
@@ -42,6 +45,7 @@ from .tunnels import EncryptedNetwork, Tunnels
 from .unreachable_peers import UnreachablePeers
 
 TUNNEL_CHECK_S = 1.0  # how often a node checks its tunnels
+TUNNEL_CHECKS_PER_PASS = 10  # at rest; only a pass sees the clock, and the peers and counters of a device
 TUNNEL_RETRY_S_MAX = 8.0  # longest backoff after repeated failures; it starts at `TUNNEL_CHECK_S` and doubles
 TUNNEL_HANDSHAKE_CHECK_S = 0.05  # how often a node checks its tunnels while some peers have not responded yet
 
@@ -84,6 +88,7 @@ class NodeTunnels:
         # what the thread is building, or has built
         self._networks: Mapping[str, EncryptedNetwork] = {}
         self._settled = True  # the last pass came to its end
+        self._is_at_rest = False  # it had nothing to do, and no key or peer is waited for
         self._failures = 0  # passes in a row that did not
         self._problem = ""  # why, for people
         self._keys_loaded = False
@@ -180,16 +185,18 @@ class NodeTunnels:
 
     async def _maintain(self) -> None:
         """Repair what changes by itself: processes that ended, peers that have answered, keys that have grown old."""
-        while True:
-            await asyncio.sleep(self._pause_s())
-            problem = self._problem
-            try:
-                await self._run(self._maintain_once)
-            except CoveyError as error:
-                if str(error) != problem:
-                    _log.error("cannot bring the tunnels up, trying again: %s", error)
-            except Exception:  # noqa: BLE001  logged, and tried again
-                _log.exception("an internal error interrupted the maintenance of tunnels; trying again")
+        with closing(HostChanges()) as changes:
+            for number in itertools.count():
+                await asyncio.sleep(self._pause_s())
+                problem = self._problem
+                try:
+                    if changes.has_any() or not self._is_at_rest or number % TUNNEL_CHECKS_PER_PASS == 0:
+                        await self._run(self._maintain_once)
+                except CoveyError as error:
+                    if str(error) != problem:
+                        _log.error("cannot bring the tunnels up, trying again: %s", error)
+                except Exception:  # noqa: BLE001  logged, and tried again
+                    _log.exception("an internal error interrupted the maintenance of tunnels; trying again")
 
     def _maintain_once(self) -> None:
         """Make a pass if there is anything to look after. A reload of the host's firewall may bring back an old guard."""
@@ -201,18 +208,19 @@ class NodeTunnels:
             return doubled(self._settings.period_s, TUNNEL_RETRY_S_MAX, self._failures - 1)
         if self._handshakes.is_pending(now_ms()):
             return TUNNEL_HANDSHAKE_CHECK_S
-        return self._settings.period_s if self._asked else aligned_s(self._settings.period_s)
+        return aligned_s(self._settings.period_s) if self._is_at_rest else self._settings.period_s
 
     def _converge(self) -> None:
         """Make a pass for what was asked for last, and note whether it came to its end."""
-        self._networks, self._settled = self._asked, False
+        self._networks, self._settled, self._is_at_rest = self._asked, False, False
         self._failures += 1
         try:
             self._load_keys()
             if self._wireguard is None or not (self._networks or self._rotation.keys):
                 self._remove_everything()
+                is_at_rest = True
             else:
-                self._bring_up(self._wireguard)
+                is_at_rest = self._bring_up(self._wireguard)
         except CoveyError as error:
             self._problem = str(error)
             raise
@@ -220,6 +228,7 @@ class NodeTunnels:
             self._problem = f"this host denies an operation that tunnels need: {error}"
             raise TunnelFault(self._problem) from error
         self._settled, self._failures, self._problem = True, 0, ""
+        self._is_at_rest = is_at_rest
 
     def _remove_everything(self) -> None:
         self._built = NO_TUNNELS
@@ -227,8 +236,11 @@ class NodeTunnels:
         self._save_keys(())
         self._unreachable = UnreachablePeers()
 
-    def _bring_up(self, wireguard: WireGuard) -> None:
-        """Read, decide, apply. The guard comes first, so that nothing leaves in plaintext whatever fails after it."""
+    def _bring_up(self, wireguard: WireGuard) -> bool:
+        """Read, decide, apply. The guard comes first, so that nothing leaves in plaintext whatever fails after it.
+
+        Returns whether the tunnels are at rest.
+        """
         have = self._read_guarded()
         self._check_underlay()
         self._unreachable.note(have, now_ms())
@@ -246,6 +258,7 @@ class NodeTunnels:
         self._endpoints = plan.endpoints_after(self._endpoints, steps)
         if keys_problem:
             raise TunnelFault(keys_problem)
+        return not steps and len(self._rotation.keys) <= 1 and not self._unreachable.awaits_any()
 
     def _read_guarded(self) -> TunnelState:
         """Read what is there, and put the guard in place if it is not."""

@@ -64,6 +64,10 @@ class UnreachablePeers:
         silent = {peer.endpoint for peer in peers.values() if peer.address not in answering}
         self.since_ms = {each: self.since_ms.get(each, now_ms) for each in sorted(silent)}
 
+    def awaits_any(self) -> bool:
+        """Tell whether some peer owes a handshake or an answer."""
+        return bool(self.since_ms) or any(e.unanswered_since_ms is not None for e in self.traffic.values())
+
     def remarks(self, now_ms: int) -> Iterator[str]:
         """A warning that names the peers that have not answered for too long."""
         silent = [each for each, since in self.since_ms.items() if now_ms - since >= _MOST_MS]

@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from agent.tunnels import names
+from agent.tunnels import names, node_tunnels
 from agent.tunnels.io import keys
 from agent.tunnels.io.tunnelled_networks import TunnelledNetworks
-from agent.tunnels.io.wireguard import TunnelFault, Unguarded
+from agent.tunnels.io.wireguard import DeviceConfig, TunnelFault, Unguarded
 from agent.tunnels.io.wireguard_go import WireGuardGo
 from agent.tunnels.node_tunnels import NodeTunnels, TunnelSettings
 from agent.tunnels.tunnels import EncryptedNetwork
@@ -42,6 +42,11 @@ class RefusingWireGuard(WireGuardGo):
     """A wireguard-go whose host refuses certain steps."""
 
     denies = ""
+    reads = 0
+
+    def read(self, name: str) -> DeviceConfig | None:
+        self.reads += 1
+        return super().read(name)
 
     def create(self, name: str) -> None:
         self._ask("create", name)
@@ -304,3 +309,24 @@ def test_a_node_whose_clock_is_set_back_gets_new_keys(host: LoopbackHost, runnin
 def public_key_of(host: LoopbackHost) -> str:
     config = WireGuardGo().read(names.device(host.node_id, 1))
     return config.public_key if config is not None else ""
+
+
+def test_tunnels_at_rest_are_read_only_when_the_kernel_tells_of_a_change(
+    host: LoopbackHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(node_tunnels, "TUNNEL_CHECKS_PER_PASS", 1_000_000)
+
+    async def is_unread() -> bool:
+        reads = host.make.reads
+        await asyncio.sleep(10 * _OFTEN_S)
+        return host.make.reads == reads
+
+    async def story(tunnels: NodeTunnels) -> None:
+        await tunnels.use(EncryptedNetwork("n", 7, ClusterVersion(1, 1), (host.row(),)))
+        for damage in (f"ip link del {host.device}", "nft flush ruleset"):
+            while not await is_unread():
+                pass
+            host.run(*damage.split())
+            await until(lambda: host.guarded() and host.device in host.links(), _TIMEOUT_S)
+
+    host.play(story, _OFTEN_S)
