@@ -192,7 +192,7 @@ class DiskWatcher:
         self._misfit = time.monotonic(), free_bytes(self._images)
 
     def check(self, *, sync: bool = True) -> None:
-        """Try each directory once. It blocks."""
+        """Try each directory once; without `sync`, each disk. It blocks."""
         missing = self._mounts().find_missing(self._volumes)  # the agent has waited for the other directories
         directories = [each for each in self._effects if not missing or each != self._volumes]
         errors = dict(self._try_all(directories, sync))
@@ -244,7 +244,7 @@ class DiskWatcher:
         return replace(condition, cause=cause, remedy=survey.remedy() + end)
 
     def _try_all(self, directories: list[Path], sync: bool) -> Iterator[tuple[Path, OSError]]:
-        synced = set[int]()
+        writable = set[int]()
         if not (has_log := os.path.exists(self._log)):
             self._syncs[self._log.parent] = SlowSyncs()
         for directory in [*directories, *([self._log.parent] if has_log else [])]:
@@ -252,8 +252,10 @@ class DiskWatcher:
             is_well = directory == self._volumes and not failed and self._syncs[directory].is_quick
             if is_well and self._rest.lasts(now_ms()):
                 continue
+            if not (sync or failed) and device in writable:  # another directory stands for this disk
+                continue
             size = limits.disk_free_again_bytes if failed else limits.disk_free_bytes_min
-            if failed or (sync and device not in synced):
+            if failed or (sync and device not in writable):
                 self._syncs[directory].begin(now_ms())
                 error = try_writing(directory, size, sync=True)
                 self._syncs[directory].end(now_ms())
@@ -264,7 +266,7 @@ class DiskWatcher:
                 if sync:  # another directory stands for this disk now
                     self._syncs[directory] = SlowSyncs()
             if error is None:
-                synced.add(device)
+                writable.add(device)
             else:
                 yield directory, error
 

@@ -52,3 +52,14 @@ def test_a_sync_that_hangs_counts_before_it_ends(tmp_path: Path, monkeypatch: py
     disk = Disk(tmp_path, monkeypatch)
     assert disk.after(HANGING_SYNC_MS) == "S"
     assert disk.meanwhile == ["disk-slow"]
+
+
+def test_between_syncs_each_disk_is_written_to_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("agent", "containers", "images", "volumes"):
+        (tmp_path / name).mkdir()
+    watcher, writes = DiskWatcher(tmp_path, tmp_path, lambda: ""), list[int]()
+    monkeypatch.setattr(os, "posix_fallocate", lambda file, _offset, _size: writes.append(file))
+    watcher.check(sync=False)
+    assert len(writes) == 1
+    watcher.check()
+    assert len(writes) == 1 + 5
