@@ -34,7 +34,7 @@ def nodes_platform(host: Host) -> str:
 
     async def work() -> str:
         async with open_manager(host) as channel:
-            await ClusterImages(channel).list()
+            await ClusterImages(channel).config_digests()
             return choose_platform(await ClusterClient(channel).nodes(), architecture())
 
     return run(work)
