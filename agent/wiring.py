@@ -61,7 +61,7 @@ from agent.tunnels.io.underlay import mtu_of
 from agent.tunnels.node_tunnels import NodeTunnels, TunnelSettings
 from agent.tunnels.tunnels import Tunnels
 from agent.volumes.node_trash import TrashPolicy
-from agent.volumes.standbys import snapshot_fault
+from agent.volumes.snapshot_calls import snapshot_fault
 from covey import identity, limits
 from covey.errors import FailedPrecondition, Unavailable
 from covey.ids import new_id

@@ -11,7 +11,7 @@ from agent.volumes.standbys import Standbys
 from covey.errors import FailedPrecondition
 from covey.model.names import listed
 from covey.v1.node_calls_pb2 import NodeCallResponse
-from covey.v1.standbys_pb2 import StandbyList
+from covey.v1.standbys_pb2 import StandbyList, UnchangedVolumes
 from covey.v1.volumes_pb2 import Removed
 
 from .node_parts import NodeParts
@@ -34,6 +34,8 @@ class StandbyOperations:
             "send_snapshot": self.send,
             "receive_snapshot": self.receive,
             "commit_standbys": self.commit,
+            "compare_snapshots": self.compare,
+            "confirm_standbys": self.confirm,
             "release_snapshots": self.release,
             "promote_standbys": self.promote,
             "demote_volume": self.demote,
@@ -46,8 +48,7 @@ class StandbyOperations:
         if request.durable:
             await self._standbys.write_times()
         answer = await self._answer(request.names)
-        present = (await self._node.images.list()).images if request.images else ()
-        answer.standbys.missing_images.extend(e for e in request.images if not used_images(present, [e]))
+        answer.standbys.missing_images.extend(await self._missing(request.images))
         yield answer
 
     async def take(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
@@ -72,6 +73,18 @@ class StandbyOperations:
         """Make a received snapshot the standby."""
         await self._standbys.commit(call.request.commit_standbys)
         yield await self._answer(call.request.commit_standbys.expected)
+
+    async def compare(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Name the volumes that still equal their snapshots."""
+        names = await self._standbys.compare(call.request.compare_snapshots)
+        yield NodeCallResponse(unchanged_volumes=UnchangedVolumes(names=names))
+
+    async def confirm(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
+        """Advance the times of standbys, and name the images that are missing."""
+        commits = call.request.confirm_standbys.commits
+        missing = await self._missing(sorted({image for each in commits for image in each.images}))
+        names = await self._standbys.confirm(commits)
+        yield NodeCallResponse(unchanged_volumes=UnchangedVolumes(names=names, missing_images=missing))
 
     async def release(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Delete the snapshots that the source no longer needs."""
@@ -101,6 +114,10 @@ class StandbyOperations:
 
     async def _answer(self, names: Collection[str]) -> NodeCallResponse:
         return NodeCallResponse(standbys=StandbyList(standbys=await self._standbys.read(names)))
+
+    async def _missing(self, images: Collection[str]) -> list[str]:
+        present = (await self._node.images.list()).images if images else ()
+        return [each for each in images if not used_images(present, [each])]
 
     def _removed(self, names: Iterable[str], disposals: Iterable[Disposal | None]) -> NodeCallResponse:
         trashed = [trash_message(self._node, each) for each in disposals if each is not None]

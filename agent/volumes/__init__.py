@@ -13,9 +13,9 @@ containers use a volume. This package starts no container.
   `io/volume_files.py` reads and writes those in a process of its own.
 * `copying_volumes.py` adds copies of folders, and `folder_copies.py` remembers which of those are current.
 * `snapshot_volumes.py` makes subvolumes of volumes. `standbys.py` takes, sends and receives their snapshots, with
-  `io/snapshot_folders.py`, `io/snapshot_streams.py` and `io/subvolumes.py`. `io/confined_receive.py` keeps a
-  stream from the node's other volumes. `disk_forecast.py` says when snapshots must give way to tasks, and
-  `second_copy.py` where that may come too late.
+  `snapshot_calls.py`, `io/snapshot_folders.py`, `io/snapshot_streams.py` and `io/subvolumes.py`.
+  `io/confined_receive.py` keeps a stream from the node's other volumes. `disk_forecast.py` says when snapshots must give
+  way to tasks, and `second_copy.py` where that may come too late.
 * `one_moment.py` gives backups each database as of one moment, by a snapshot or by `io/database_copy.py`.
 * `io/trash.py` takes removed and replaced data, and deletes it later. `covey/trash` has its layout on disk.
 * `io/volume_mounts.py` mounts volumes that have options; `io/bind_sources.py` checks that the disks of binds are there.

@@ -30,7 +30,7 @@ from msgspec.structs import replace
 
 from covey.errors import CoveyError, NotFound, Unavailable
 from covey.io.call_errors import uncancelled
-from covey.io.host_mounts import NotMounted
+from covey.io.host_mounts import HostMounts, NotMounted
 from covey.io.logs import RepeatFilter
 from covey.model.assignments import ReportedVolume, VolumeReport
 from covey.model.objects import Volume, VolumeMark
@@ -100,10 +100,10 @@ class CheckedVolumes(CopyingVolumes):
         if not told.is_current:
             return await super().report()
         self._retired &= {each.id for each in told.by_id.values() if each.retirement is not None}
-        names, self._unstamped = self._unstamped, set()
+        names, self._unstamped, host = self._unstamped, set(), HostMounts()
         for name in sorted(names):
             async with self._logged(name, "stamped"):
-                await self.raise_stamp(name)
+                await self.raise_stamp(name, host=host)
         earlier = await asyncio.to_thread(self._removed.ids)
         if await self._follow(report := await super().report()):
             report = await super().report()
@@ -165,7 +165,9 @@ class CheckedVolumes(CopyingVolumes):
         if self._unstamped or any(each.retirement for name in names for each in told.named(name)):
             self.changed.set()
 
-    async def raise_stamp(self, name: str, *, for_snapshot: bool = False) -> VolumeMark:
+    async def raise_stamp(
+        self, name: str, *, for_snapshot: bool = False, host: HostMounts | None = None
+    ) -> VolumeMark:
         """Raise the stamp of a directory if it has no fault, and return its mark. The next report has it."""
 
         def raised(directory: ReportedVolume | None) -> VolumeMark | None:
@@ -178,7 +180,7 @@ class CheckedVolumes(CopyingVolumes):
                 return None
             return replace(mark, stamp=snapshot_stamp(mark.stamp) if for_snapshot else mark.stamp + 1)
 
-        return await asyncio.to_thread(self._records.change_mark, name, raised)
+        return await asyncio.to_thread(self._records.change_mark, name, raised, host)
 
     async def require_marks(
         self, expected: Mapping[str, VolumeMark], *, stamp: int | None = None

@@ -10,17 +10,17 @@ import logging
 from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping
 from contextlib import aclosing, asynccontextmanager, nullcontext, suppress
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from uuid import uuid4
 
 import msgspec
 
-from agent.mounts import mount_table
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
 from covey.io.call_errors import uncancelled
 from covey.io.files import write_atomic
+from covey.io.host_mounts import HostMounts
 from covey.model.objects import VolumeMark
 from covey.trash.folders import is_same_mount
 
@@ -47,6 +47,20 @@ class _DataId(msgspec.Struct, frozen=True):
     id: str
     uuid: str
     is_promoted: bool = False
+
+
+class _InnerMounts(HostMounts):
+    """Also knows the mounts at or inside the volumes in a directory. One check may be of many volumes."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+
+    @cached_property
+    def by_volume(self) -> Mapping[str, str]:
+        """The first mount point of each volume that has any."""
+        top = f"{self._directory.resolve()}/"
+        points = [each for each in self.types if each.startswith(top)]
+        return {each.removeprefix(top).partition("/")[0]: each for each in reversed(points)}
 
 
 class SnapshotVolumes(CheckedVolumes):
@@ -127,7 +141,7 @@ class SnapshotVolumes(CheckedVolumes):
         """Make a volume a subvolume. Returns False if containers have it: then the next start tries again."""
         await self._resume(name)
         async with self._converting[name]:
-            await self._change(partial(self._require_plain, name))
+            await self._change(partial(self._require_plain, name, _InnerMounts(self.directory)))
             data = self._volumes.named(name)
             if await asyncio.to_thread(subvolumes.is_subvolume, data):
                 return True
@@ -149,19 +163,22 @@ class SnapshotVolumes(CheckedVolumes):
             self._trash.delete_hidden(spare)
         _log.info("volume %s is a subvolume now", name)
 
-    def _require_plain(self, name: str) -> VolumeRecord:
+    def _require_plain(self, name: str, host: _InnerMounts) -> VolumeRecord:
         """Refuse a volume whose snapshot would not have its data."""
-        self._records.require_data(name)
-        volume, data = self._records.read(name), self._volumes.named(name)
+        volume, data = self._records.require_data(name, host), self._volumes.named(name)
         if volume is not None and volume.options:
             raise FailedPrecondition(f"volume {name} has mount options; only plain local ones have standbys")
         if volume is None or not data.exists():
             raise NotFound(f"volume {name} has no files on this node yet")
-        top = self.directory.resolve() / name
-        mounts = [point for point, _ in mount_table() if Path(point).is_relative_to(top)]
-        if mounts or data.resolve() != top / data.name or not is_same_mount(self.directory, data.parent):
+        mount = host.by_volume.get(name)
+        if (
+            mount
+            or data.is_symlink()
+            or data.parent.is_symlink()
+            or not is_same_mount(self.directory, data.parent)
+        ):
             raise FailedPrecondition(
-                f"volume {name} has files on another file system, at {(*mounts, data.resolve())[0]}; move them to "
+                f"volume {name} has files on another file system, at {mount or data.resolve()}; move them to "
                 f"that of {self.directory}"
             )
         if subvolumes.is_subvolume(data) and subvolumes.has_subvolumes(data):
@@ -187,17 +204,31 @@ class SnapshotVolumes(CheckedVolumes):
 
     async def identify(self, name: str) -> SnapshotNote:
         """Describe a subvolume's data. If the result is the same after a snapshot, no restore came between."""
+        return await self._change(
+            lambda: self._identify(self._require_plain(name, _InnerMounts(self.directory)))
+        )
 
-        def identify() -> SnapshotNote:
-            volume = self._require_plain(name)
-            with self._records.while_open(name):
-                if (self._volumes.stage(name) / "ready").exists():
-                    raise Unavailable(f"volume {name} is only partly restored; restore it again")
-                if (found := self._read_id(name)) is None:
-                    found = _write_id(self.data(name), uuid4().hex, is_promoted=False)
-            return SnapshotNote(found.id, volume.labels)
+    async def identify_sound(self, expected: Mapping[str, VolumeMark]) -> Mapping[str, SnapshotNote]:
+        """Do as `require_marks` and `identify` for many volumes, and leave out those for which either would fail."""
+
+        def identify() -> Mapping[str, SnapshotNote]:
+            host, told, found = _InnerMounts(self.directory), self._told(), dict[str, SnapshotNote]()
+            for name, mark in expected.items():
+                with suppress(CoveyError, OSError):  # the leader then makes a pass, which reports the error
+                    volume = self._require_plain(name, host)
+                    told.require_expected(name, mark, self._records.describe(volume))
+                    found[name] = self._identify(volume)
+            return found
 
         return await self._change(identify)
+
+    def _identify(self, volume: VolumeRecord) -> SnapshotNote:
+        with self._records.while_open(name := volume.name):
+            if (self._volumes.stage(name) / "ready").exists():
+                raise Unavailable(f"volume {name} is only partly restored; restore it again")
+            if (found := self._read_id(name)) is None:
+                found = _write_id(self.data(name), uuid4().hex, is_promoted=False)
+        return SnapshotNote(found.id, volume.labels)
 
     def _read_id(self, name: str) -> _DataId | None:
         data = self.data(name)
@@ -236,8 +267,9 @@ class SnapshotVolumes(CheckedVolumes):
 
     def is_promoted(self, name: str, data_id: str) -> bool:
         """Tell whether `promote` has made a volume of this data, and nothing could write to it since."""
-        volume, found = self.record(name), self._read_id(name)
-        return bool(volume and not volume.used and found and found.is_promoted and found.id == data_id)
+        found = self._read_id(name)
+        volume = self.record(name) if found and found.is_promoted and found.id == data_id else None
+        return volume is not None and not volume.used
 
     async def promote(self, name: str, snapshot: Path, note: SnapshotNote, mark: VolumeMark | None) -> None:
         """Create a volume with the files of a snapshot, all or nothing. Like the target of a move, it is not `used`."""

@@ -8,10 +8,9 @@ one. All other snapshots can be made again, so they are given up as soon as the 
 
 import asyncio
 import logging
-import re
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import aclosing, contextmanager
+from contextlib import aclosing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -32,15 +31,12 @@ from covey.errors import (
     Unavailable,
 )
 from covey.io.call_errors import uncancelled
-from covey.io.host_mounts import HostMounts
 from covey.io.logs import RepeatFilter
-from covey.io.process import find_program
 from covey.io.waiting import aligned_s
 from covey.model.names import listed
 from covey.model.quantity import data_size
-from covey.model.volumes import is_volume_name
 from covey.trash.entries import TrashKind, TrashNote, check_entry_id
-from covey.trash.folders import FILES, is_disk_full
+from covey.trash.folders import FILES
 from covey.v1 import objects_pb2
 from covey.v1 import standbys_pb2 as pb
 from covey.wire.codec import to_message
@@ -55,10 +51,10 @@ from .io.volume_trash import RemovalTerms
 from .node_trash import Disposal
 from .node_volumes import check_receives, marks_in
 from .second_copy import SecondCopyCheck
+from .snapshot_calls import check_names, snapshot_errors, snapshot_fault, some_names
 from .snapshot_volumes import SnapshotVolumes
 
 _SECOND_COPY_CHECK_S = 30.0
-_ID = re.compile("[0-9a-f]{24}")  # the time, so that ids sort by age, and a random part
 _log = logging.getLogger(__name__)
 T = TypeVar("T")
 
@@ -118,21 +114,37 @@ class Standbys:
 
     async def take(self, request: pb.TakeSnapshot) -> pb.TakenSnapshot:
         """See `TakeSnapshot`."""
-        names = _some(request.names)
-        _check_names(names)
+        names = some_names(request.names)
+        check_names(names)
         if (gone_back := await old_managers.gone_back(self._volumes, request)) or request.only_check:
             return pb.TakenSnapshot(gone_back=gone_back)
         await self._volumes.require_marks(marks_in(request.expected))
-        await self._check(names)
-        self.second_copy.note_asked(names)
-        await self._require_room()
-        with _disk_errors():
+        await self._admit(names)
+        with snapshot_errors():
             if in_use := [name for name in names if not await self._volumes.make_subvolume(name)]:
                 return pb.TakenSnapshot(needs_restart=in_use)
             # This shows whether anything has changed, and leaves little to write while tasks are frozen.
             await asyncio.to_thread(subvolumes.flush, self._volumes.directory)
             async with self._changing:
                 return await uncancelled(self._take(names, {each.name: each for each in request.standbys}))
+
+    async def compare(self, request: pb.CompareSnapshots) -> Sequence[str]:
+        """See `CompareSnapshots`."""
+        ids = request.snapshot_ids
+        await self._admit(some_names(ids))
+        with snapshot_errors():
+            await asyncio.to_thread(subvolumes.flush, self._volumes.directory)
+            marks = {
+                n: e for n, e in marks_in(request.expected).items() if n in ids and n in self._last_taken
+            }
+            notes = await self._volumes.identify_sound(marks)
+        return await self._locked(lambda: [n for n in sorted(notes) if self._equals(n, ids[n], notes[n])])
+
+    async def _admit(self, names: Collection[str]) -> None:
+        """Refuse to update the standbys of these volumes if this node can take no snapshots now."""
+        await self._check(names)
+        self.second_copy.note_asked(names)
+        await self._require_room()
 
     async def _take(self, names: Sequence[str], there: Mapping[str, pb.HeldStandby]) -> pb.TakenSnapshot:
         notes = {name: await self._volumes.identify(name) for name in names}
@@ -180,8 +192,8 @@ class Standbys:
 
     def _equals(self, name: str, id: str, note: SnapshotNote) -> bool:
         """Tell whether no block of a volume was written since this agent took that snapshot."""
-        is_untouched = self._is_untouched(name, id)
-        return is_untouched and self._last_taken.get(name) == id and self._folders.held(name)[id] == note
+        is_last = self._last_taken.get(name) == id and self._folders.held(name).get(id) == note
+        return is_last and self._is_untouched(name, id)
 
     def _is_untouched(self, name: str, id: str) -> bool:
         now, then = map(subvolumes.describe, (self._volumes.data(name), self._folders.data(name, id)))
@@ -200,7 +212,7 @@ class Standbys:
         await self._check([volume.name], volume.snapshot_id, volume.parent_id or volume.snapshot_id)
         data = self._folders.data(volume.name, volume.snapshot_id)
         parent = self._folders.data(volume.name, volume.parent_id) if volume.parent_id else None
-        with self._using(*(each.parent for each in (data, parent) if each)), _disk_errors():
+        with self._using(*(each.parent for each in (data, parent) if each)), snapshot_errors():
             await self._locked(partial(self._require_held, volume.name, volume.snapshot_id, volume.parent_id))
             async with aclosing(self._streams.send(data, parent)) as pieces:
                 async for piece in pieces:
@@ -253,7 +265,7 @@ class Standbys:
 
         folders = list[Path]()
         try:
-            with self._using(self._folders.data(name, volume.parent_id or id).parent), _disk_errors():
+            with self._using(self._folders.data(name, volume.parent_id or id).parent), snapshot_errors():
                 await self._locked(begin)
                 await self._require_room()
                 await self._receive_if_it_may_fit(volume, folders[0], pieces)
@@ -290,24 +302,15 @@ class Standbys:
 
     async def commit(self, request: pb.CommitStandbys) -> None:
         """See `CommitStandbys`."""
-        await self._check(_some(request.expected), request.snapshot_id)
+        await self._check(some_names(request.expected), request.snapshot_id)
         await self._locked(partial(self._commit, request))
 
     def _commit(self, request: pb.CommitStandbys) -> None:
-        standbys, id, new = (
-            self._standbys(request.expected),
-            request.snapshot_id,
-            dict[str, CommittedSnapshot](),
-        )
-        marks = marks_in(request.marks)
+        standbys, id = self._standbys(request.expected), request.snapshot_id
         for name, expected in request.expected.items():
-            old = standbys.get(name)
-            if (old.snapshot_id if old else "") not in (expected, id):
+            if (standbys[name].snapshot_id if name in standbys else "") not in (expected, id):
                 raise Conflict(f"the standby of volume {name} has changed meanwhile; begin a new pass")
-            note = self._require_held(name, id)[id]
-            is_promoted = self._volumes.is_promoted(name, note.data_id)
-            facts = request.equal_at_ns, request.source_node_id, tuple(request.images)
-            new[name] = CommittedSnapshot(id, note, *facts, is_promoted, marks.get(name))
+        new = self._committed(request)
         changed = [name for name in new if name not in standbys or standbys[name].snapshot_id != id]
         for name in changed:
             if name in standbys and standbys[name].note.data_id != new[name].note.data_id:
@@ -318,6 +321,31 @@ class Standbys:
         self._save({**standbys, **new})
         for name in changed:
             self._folders.prune(name, (), self._busy)
+
+    def _committed(self, request: pb.CommitStandbys) -> dict[str, CommittedSnapshot]:
+        """Describe the standbys that a commit makes."""
+        id, marks, new = request.snapshot_id, marks_in(request.marks), dict[str, CommittedSnapshot]()
+        facts = request.equal_at_ns, request.source_node_id, tuple(request.images)
+        for name in request.expected:
+            note = self._require_held(name, id)[id]
+            is_promoted = self._volumes.is_promoted(name, note.data_id)
+            new[name] = CommittedSnapshot(id, note, *facts, is_promoted, marks.get(name))
+        return new
+
+    async def confirm(self, commits: Sequence[pb.CommitStandbys]) -> Sequence[str]:
+        """See `ConfirmStandbys`."""
+
+        def confirm() -> Sequence[str]:
+            standbys, new = self._folders.standbys(), dict[str, CommittedSnapshot]()
+            for each in commits:
+                if all(n in standbys and standbys[n].snapshot_id == each.snapshot_id for n in each.expected):
+                    with suppress(NotFound):  # somebody has deleted its files, so it is left out
+                        new |= self._committed(each)
+            self._save(standbys | new)
+            return sorted(new)
+
+        await self._check(some_names([name for each in commits for name in each.expected]))
+        return await self._locked(confirm)
 
     async def remove(
         self, names: Collection[str], *, keep: bool, entry_id: str = "", pin: bool = False
@@ -360,12 +388,12 @@ class Standbys:
 
     async def promote(self, request: pb.PromoteStandbys, uses: Mapping[str, int]) -> Sequence[pb.HeldStandby]:
         """See `PromoteStandbys`. `uses` are those of the volumes when no task had them."""
-        names = _some(request.names)
+        names = some_names(request.names)
         await self._check(names)
         for name in names:
             await self._volumes.make_way(name)
         async with self._changing:
-            with _disk_errors():
+            with snapshot_errors():
                 await uncancelled(self._promote(names, request, uses))
                 # With the lock still held, or the answer would wait for all other promotions.
                 return await uncancelled(asyncio.to_thread(self._read, names))
@@ -469,7 +497,7 @@ class Standbys:
         return ResourceExhausted(f"{disk} {state}; {remedy}")
 
     async def _require_room(self) -> None:
-        with _disk_errors():
+        with snapshot_errors():
             if await asyncio.to_thread(self._lack) is not None:
                 await self._trash.collect()
                 if (lack := await asyncio.to_thread(self._lack)) is not None:
@@ -478,7 +506,7 @@ class Standbys:
     # --- all calls ---
 
     async def _check(self, names: Collection[str], *ids: str) -> None:
-        _check_names(names, *ids)
+        check_names(names, *ids)
         if fault := await self.fault():
             raise FailedPrecondition(fault)
         if not self._is_open:  # the disk may come after the agent has started
@@ -493,7 +521,7 @@ class Standbys:
 
     async def _locked(self, work: Callable[[], T]) -> T:
         async with self._changing:
-            with _disk_errors():
+            with snapshot_errors():
                 return await uncancelled(asyncio.to_thread(work))
 
     def _standbys(self, checked: Collection[str] = ()) -> dict[str, CommittedSnapshot]:
@@ -532,36 +560,3 @@ class Standbys:
         except (CoveyError, OSError) as error:
             if self._failures.is_new(str(error)):
                 _log.warning("%s: %s", what, error)
-
-
-def snapshot_fault(volumes: Path) -> str:
-    """Say why a node with this directory of volumes takes no snapshots; empty if it does. It blocks."""
-    if not subvolumes.is_on_btrfs(volumes):
-        return f"{volumes} is not on Btrfs, which standby copies need; mount one there"
-    if missing := HostMounts().find_missing(volumes):
-        return missing[1]
-    return "" if find_program("btrfs") else "standby copies need the package btrfs-progs; install it"
-
-
-def _check_names(names: Collection[str], *ids: str) -> None:
-    """Names and ids become paths."""
-    if bad := [*(e for e in names if not is_volume_name(e)), *(e for e in ids if not _ID.fullmatch(e))]:
-        raise InvalidArgument(f"{bad[0]!r} is not the name of a volume or the id of a snapshot")
-
-
-def _some(names: Collection[str]) -> Sequence[str]:
-    if not names:
-        raise InvalidArgument("the call names no volume")
-    return sorted({*names})
-
-
-@contextmanager
-def _disk_errors() -> Iterator[None]:
-    try:
-        yield
-    except OSError as error:
-        if is_disk_full(error):
-            raise ResourceExhausted(
-                "the disk of the volumes is full; free some space, or enlarge it"
-            ) from error
-        raise Unavailable(f"snapshots cannot be used: {error}; check the disk of the node") from error

@@ -156,7 +156,7 @@ class VolumeRecords:
     ) -> ReportedVolume:
         """Describe a volume for the managers, and remember it if it has data."""
         if self._losses.is_lost(name, volume):
-            return replace(self._identify(volume), used=True, is_written=not volume.untouched, lost=True)
+            return replace(self.describe(volume), used=True, is_written=not volume.untouched, lost=True)
         if (directory := bound_directory(volume.options)) and (missing := host.find_missing(directory)):
             raise NotMounted(missing[1])
         if self._used.read(name) is None:  # a report never gives data up
@@ -166,7 +166,7 @@ class VolumeRecords:
             volume = self._losses.remember(name, volume, types)
         return replace(reported, is_written=reported.used and not self._is_untouched(volume, types))
 
-    def _identify(self, volume: VolumeRecord) -> ReportedVolume:
+    def describe(self, volume: VolumeRecord) -> ReportedVolume:
         """Describe a volume as far as its record tells."""
         stamp = 0 if volume.mark else self.stamps.read(self._directory_of(volume.name), volume)
         return ReportedVolume(
@@ -181,18 +181,18 @@ class VolumeRecords:
 
     def _compared(self, volume: VolumeRecord | None) -> ReportedVolume | None:
         is_lost = volume is not None and self._losses.is_lost(volume.name, volume)
-        return None if volume is None else replace(self._identify(volume), lost=is_lost)
+        return None if volume is None else replace(self.describe(volume), lost=is_lost)
 
     def identify(self, name: str) -> ReportedVolume | None:
         """Describe a directory as far as comparisons need it; None if there is none."""
         with self._lock:
             return self._compared(self.read(name))
 
-    def change_mark(self, name: str, choose: MarkChoice) -> VolumeMark:
+    def change_mark(self, name: str, choose: MarkChoice, host: HostMounts | None = None) -> VolumeMark:
         """Give a directory the mark that `choose` returns for it, if any and if the disk allows. Returns its mark."""
         with self._lock:
-            mark = choose(self._compared(volume := self.read(name)))
-            return (volume and self._identify(self._with_mark(volume, mark)).mark) or VolumeMark()
+            mark = choose(self._compared(volume := self.read(name, host)))
+            return (volume and self.describe(self._with_mark(volume, mark)).mark) or VolumeMark()
 
     def _with_mark(self, volume: VolumeRecord, mark: VolumeMark | None) -> VolumeRecord:
         if mark is None or volume.restoring:
@@ -251,9 +251,7 @@ class VolumeRecords:
         host, found = HostMounts(), dict[str, str]()
         for name in names:
             try:
-                with self._lock:
-                    if (volume := self.read(name, host)) is not None:
-                        self._refuse_lost(name, volume)
+                volume = self.require_data(name, host)
                 if volume and (bound := bound_directory(volume.options)) and host.find_missing(bound):
                     found[name] = UNMOUNTED
             except NotMounted:
@@ -308,11 +306,12 @@ class VolumeRecords:
                 self._write(self._directory_of(name), volume)
             return self.stamps.advance_to_send(self._directory_of(name), volume)
 
-    def require_data(self, name: str) -> None:
-        """Raise `VolumeLost` if a volume is lost."""
+    def require_data(self, name: str, host: HostMounts | None = None) -> VolumeRecord | None:
+        """Do as `read`, but raise `VolumeLost` if the volume is lost."""
         with self._lock:
-            if (volume := self.read(name)) is not None:
+            if (volume := self.read(name, host)) is not None:
                 self._refuse_lost(name, volume)
+            return volume
 
     def _refuse_lost(self, name: str, volume: VolumeRecord) -> None:
         is_lost = self._losses.is_lost(name, volume)
@@ -337,7 +336,7 @@ class VolumeRecords:
             used = volume.used is None
         else:
             used = self._volumes.has_own_files(name, directory, without=STAGE)
-        return replace(self._identify(volume), used=used, shared=is_shared(kind))
+        return replace(self.describe(volume), used=used, shared=is_shared(kind))
 
     def _note_vanished(self, name: str, volume: VolumeRecord) -> VolumeRecord:
         """If the data directory of a volume has vanished, record that it is empty now. Returns the current record.

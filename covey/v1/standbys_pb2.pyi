@@ -156,6 +156,42 @@ class CommitStandbys(_message.Message):
     marks: _containers.MessageMap[str, _objects_pb2.VolumeMark]
     def __init__(self, snapshot_id: _Optional[str] = ..., expected: _Optional[_Mapping[str, str]] = ..., equal_at_ns: _Optional[int] = ..., source_node_id: _Optional[str] = ..., images: _Optional[_Iterable[str]] = ..., marks: _Optional[_Mapping[str, _objects_pb2.VolumeMark]] = ...) -> None: ...
 
+class CompareSnapshots(_message.Message):
+    __slots__ = ("snapshot_ids", "expected")
+    class SnapshotIdsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    class ExpectedEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: _objects_pb2.VolumeMark
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
+    SNAPSHOT_IDS_FIELD_NUMBER: _ClassVar[int]
+    EXPECTED_FIELD_NUMBER: _ClassVar[int]
+    snapshot_ids: _containers.ScalarMap[str, str]
+    expected: _containers.MessageMap[str, _objects_pb2.VolumeMark]
+    def __init__(self, snapshot_ids: _Optional[_Mapping[str, str]] = ..., expected: _Optional[_Mapping[str, _objects_pb2.VolumeMark]] = ...) -> None: ...
+
+class ConfirmStandbys(_message.Message):
+    __slots__ = ("commits",)
+    COMMITS_FIELD_NUMBER: _ClassVar[int]
+    commits: _containers.RepeatedCompositeFieldContainer[CommitStandbys]
+    def __init__(self, commits: _Optional[_Iterable[_Union[CommitStandbys, _Mapping]]] = ...) -> None: ...
+
+class UnchangedVolumes(_message.Message):
+    __slots__ = ("names", "missing_images")
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    MISSING_IMAGES_FIELD_NUMBER: _ClassVar[int]
+    names: _containers.RepeatedScalarFieldContainer[str]
+    missing_images: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., missing_images: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class ReleaseSnapshots(_message.Message):
     __slots__ = ("names", "keep_id")
     NAMES_FIELD_NUMBER: _ClassVar[int]

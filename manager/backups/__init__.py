@@ -5,7 +5,8 @@
 * `schedules`: chooses among the items, by the schedules of services and the defaults. `coverage` lists the result.
 * `recovery_basis`: notices changes after which the cluster's state is saved ahead of its schedule.
 * `dump_or_files`: which servers Covey dumps unasked, and when their files are saved instead.
-* `planner`: keeps a `BackupSeries` for each chosen item, begins attempts to save it, and records how they end.
+* `series_upkeep`: keeps a `BackupSeries` for each chosen item. `planner` begins attempts to save it, and records how
+  they end.
 * `stamps`: notices backups that the store does not know, because it has gone back in time with its disk.
 * `known_series`: corrects the destination's list of series by what the store knows, such as backups that are missing.
 * `shared_series`: finds the backups of a shared volume by the name of any of its services.

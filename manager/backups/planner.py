@@ -1,4 +1,4 @@
-"""Keeps a `BackupSeries` for each `BackupItem`, begins attempts when they are due, and records how they end.
+"""Begins the attempts of each `BackupSeries` when they are due, and records how they end.
 
 One backup makes up for all times that were missed. A task that is kept although unhealthy is still dumped. An export,
 move, import or revert of a volume interrupts its backup. A shared volume is saved once, unless all its services say
@@ -21,7 +21,6 @@ from covey.model.backups import (
     ONLY_SERVICES,
     Backup,
     attempt_limit_ns,
-    has_dump,
     slot_name,
     unloaded_text,
 )
@@ -29,16 +28,13 @@ from covey.model.names import node_name
 from covey.model.objects import (
     BackupFinding,
     BackupSeries,
-    BackupSource,
     Cluster,
     Node,
-    ScheduleState,
     Service,
     Task,
     Volume,
     VolumeMark,
 )
-from covey.model.services.schedules import due_ns, following, past_due
 from covey.model.services.serving import is_healthy
 from covey.model.specs import BackupPolicy
 from covey.model.states import NodeState, VolumeState
@@ -57,12 +53,12 @@ from .destination import check_not_paused, destination_secret
 from .dump_or_files import is_pending, skipped, stands_for_files
 from .known_series import end_series, forget_oldest_series
 from .recovery_basis import basis_of, follows_changes
-from .schedules import ScheduledItem, own_items, service_items
+from .schedules import own_items, service_items
+from .series_upkeep import SeriesUpkeep, is_wanted, update_series
 from .sources import BackupItem, DumpRole, dump_series, is_doubtful, whole
-from .stamps import find_gone_back, highest, next_marks, with_first_stamps, with_stamps
+from .stamps import find_gone_back, highest, next_marks, with_stamps
 
 _CHECK_RETRY_MS = 3_600_000
-_CLOCKS_APART_NS = 60 * 10**9
 _LOOK_MS = 20_000  # between two looks for changes that a recovery needs; the second that finds one makes a backup due
 _UNCONFIRMED_MS = 30_000  # a backup waits so long for the node to confirm a new volume, and then fails
 _UNREADY = {
@@ -91,7 +87,7 @@ class BackupAttempt(NamedTuple):
     @property
     def by_hand(self) -> bool:
         """Whether somebody has asked for this attempt, with `covey backup run`."""
-        return _is_wanted(self.series)
+        return is_wanted(self.series)
 
 
 class BackupPlanner:
@@ -101,6 +97,7 @@ class BackupPlanner:
     """
 
     def __init__(self) -> None:
+        self._upkeep = SeriesUpkeep()
         self._retry_at_ms = dict[str, int]()
         self._new_since_ms = dict[str, int]()  # of the due series whose volumes are new
         # When checks began, by series and its `restore_error`. So damage that a restore meets is checked without delay.
@@ -120,8 +117,7 @@ class BackupPlanner:
         cluster = find_cluster(draft)
         if cluster is None:
             return []
-        own = _update_series(draft, cluster, own_items(draft, cluster), now_ns)
-        items = own | _update_series(draft, cluster, service_items(draft, cluster), now_ns)
+        own, items = self._upkeep.update(draft, cluster, now_ns)
         if cluster.volumes_migrated and not cluster.is_paused:
             self._follow_changes(draft, own, now_ms, now_ns)
         for series in list(draft.all(BackupSeries)):
@@ -196,7 +192,7 @@ class BackupPlanner:
         return begun
 
     def _is_due(self, series: BackupSeries) -> bool:
-        return _is_wanted(series) or (bool(series.owed_ns) and series.id not in self._retry_at_ms)
+        return is_wanted(series) or (bool(series.owed_ns) and series.id not in self._retry_at_ms)
 
     def note_failure(self, attempt: BackupAttempt, now_ms: int) -> None:
         """Delay the next scheduled attempt of a series. The delay doubles with each failure in a row, up to a limit."""
@@ -220,7 +216,7 @@ class BackupPlanner:
             is_due = series.good_id and _has_passed(
                 series.checked_ns, limits.backup_structure_period_s, now_ns
             )
-            is_free = series.id not in busy and key not in self._checked_at_ms and not _is_wanted(series)
+            is_free = series.id not in busy and key not in self._checked_at_ms and not is_wanted(series)
             if is_due and is_free and item is not None and item.spec.backup is not None:
                 self._checked_at_ms[key] = now_ms
                 return series, item.spec.backup
@@ -241,18 +237,13 @@ def _after_dump(draft: Draft, series: BackupSeries, item: BackupItem) -> BackupI
     return None
 
 
-def _is_wanted(series: BackupSeries) -> bool:
-    """Tell whether somebody has asked for an attempt that has not finished yet."""
-    return series.wanted > series.finished
-
-
 def _urgency(series: BackupSeries) -> tuple[bool, int, int, str]:
     """Return the sort key of a due series.
 
     Requests by hand come first, then the fewest failures, then the earliest due time. If all that is equal, a dump
     comes before volumes, as its `volume` is empty.
     """
-    by_hand = _is_wanted(series)
+    by_hand = is_wanted(series)
     failures, owed_ns = (0, 0) if by_hand else (series.failures, series.owed_ns)
     return not by_hand, failures, owed_ns, series.source.volume
 
@@ -265,7 +256,7 @@ def _is_being_loaded(view: View, series: BackupSeries) -> bool:
     """
     services = view.find(Service, BY_NAME, series.source.service)
     waits = any(series.source.place in each.unloaded and not each.pending_delete for each in services)
-    return waits and not (_is_wanted(series) or series.has_ended)
+    return waits and not (is_wanted(series) or series.has_ended)
 
 
 def reads_data(series: BackupSeries, policy: BackupPolicy, now_ns: int) -> bool:
@@ -278,66 +269,9 @@ def _has_passed(since_ns: int, period_s: int, now_ns: int) -> bool:
     return not since_ns or abs(now_ns - since_ns) >= period_s * 10**9
 
 
-def _update_series(
-    draft: Draft, cluster: Cluster, items: Mapping[str, ScheduledItem], now_ns: int
-) -> dict[str, BackupItem]:
-    """Create or update the series of each item, note what has become due, and return the items by series."""
-    for name, scheduled in items.items():
-        item, spec, stopped = scheduled.item, scheduled.item.spec, scheduled.is_stopped
-        assert spec.backup is not None, "it has backups"
-        before = draft.get(BackupSeries, name)
-        series = replace(before or _new_series(draft, name, item.source), node_id=item.node_id)
-        volumes = () if item.source.volume else tuple(each.name for each in item.volumes)
-        if series.has_ended and item.dump_role is DumpRole.OPTIONAL and not item.source.volume:
-            series = replace(series, skipped="its last dump is from before the series was interrupted")
-        series = replace(series, volumes=volumes, has_ended=False, is_removed=False)
-        # Release 0.4.0 could store fewer attempts than have finished.
-        series = replace(series, attempts=max(series.attempts, series.finished))
-        if series.address not in ("", cluster.backups.address):  # the good backups are at another destination
-            series = replace(_without_backups(series), owed_ns=series.owed_ns or now_ns)
-        if cluster.volumes_migrated:
-            series = with_first_stamps(series, item.volumes)
-        # After a clock that was ahead, a job must not run twice. A backup may, and must not pause until that time.
-        state = ScheduleState() if series.schedule.last_ns > now_ns + _CLOCKS_APART_NS else series.schedule
-        times = following(state, spec.backup.schedule, now_ns, stopped=stopped)
-        owed_ns = 0 if stopped and has_dump(spec) else series.owed_ns  # no task runs that could make the dump
-        if due := due_ns(times, now_ns):
-            times, owed_ns = past_due(times, spec.backup.schedule, now_ns), owed_ns or due
-        # One that still waits for its turn stays in the round of the series that have had theirs.
-        round_ns = 0 if due and (series.failures or series.ends_by_ns) else series.round_ns
-        is_due = item.source.service and cluster.volumes_migrated and (owed_ns or _is_wanted(series))
-        series = replace(series, round_ns=(round_ns or now_ns) if is_due else 0)
-        if (series := replace(series, schedule=times, owed_ns=owed_ns)) != before:
-            draft.put(series)
-    return {name: each.item for name, each in items.items()}
-
-
-def _without_backups(series: BackupSeries) -> BackupSeries:
-    """Forget all that is known of a series' repository."""
-    unchecked = replace(series, checked_ns=0, read_ns=0, check_error="", restore_error="")
-    unchecked = replace(unchecked, chosen_at_ns=0, chosen_id="", gone_back=None)
-    return replace(
-        unchecked, address="", good_id="", good_at_ns=0, good_marks=(), damage=None, shrinking=None
-    )
-
-
-def _new_series(view: View, name: str, source: BackupSource) -> BackupSeries:
-    """Return a new series. A series of dumps inherits the schedule, due time and failures of the slot's previous one.
-
-    Each new task may begin a new series of dumps. If that started afresh, a slot whose tasks keep failing would never
-    be reported as overdue.
-    """
-    if source.service and not source.volume:
-        for old in view.all(BackupSeries):
-            if replace(old.source, lineage=source.lineage) == source and not old.has_ended:
-                new = BackupSeries(name, source=source, schedule=old.schedule, owed_ns=old.owed_ns)
-                return replace(new, failures=old.failures, error=old.error if old.failures else "")
-    return BackupSeries(name, source=source)
-
-
 def _interrupted(series: BackupSeries) -> BackupSeries:
     """Return a series after its attempt was interrupted. That counts as a failure if a backup is still due."""
-    if not series.owed_ns and not _is_wanted(series):
+    if not series.owed_ns and not is_wanted(series):
         # The backup was made, and only the removal of old ones was interrupted. The next attempt removes them.
         return replace(series, ends_by_ns=0, error="")
     error = "it was interrupted by another command or an election, and is tried again"
@@ -561,7 +495,7 @@ def request_backups(draft: Draft, service: Service, now_ns: int) -> list[BackupS
     items = service_items(draft, cluster)
     items = {name: e for name, e in items.items() if any(each.id == service.id for each in e.services)}
     round_ns = now_ns if cluster.volumes_migrated else 0
-    if not (asked := _ask(draft, _update_series(draft, cluster, items, now_ns), round_ns)):
+    if not (asked := _ask(draft, update_series(draft, cluster, items, now_ns), round_ns)):
         if why := why_unscheduled(draft, cluster, service, spec):
             raise FailedPrecondition(f"service {service.name} has no scheduled backups: {why}")
         if service.unloaded:
@@ -586,7 +520,7 @@ def request_cluster_backups(draft: Draft, now_ns: int) -> list[BackupSeries]:
         raise FailedPrecondition(
             "the cluster has no scheduled backups of its own; add them: covey cluster update --backup default"
         )
-    return _ask(draft, _update_series(draft, cluster, own_items(draft, cluster), now_ns))
+    return _ask(draft, update_series(draft, cluster, own_items(draft, cluster), now_ns))
 
 
 def _ask(draft: Draft, names: Iterable[str], round_ns: int = 0) -> list[BackupSeries]:

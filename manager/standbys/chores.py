@@ -22,7 +22,7 @@ from covey.v1 import specs_pb2
 from covey.v1.images_pb2 import PullImage
 from covey.v1.node_calls_pb2 import NodeCallRequest
 from covey.wire.codec import to_message
-from manager.standbys.planner import StandbyPlanner, pause_of
+from manager.standbys.planner import StandbyPlanner
 from manager.standbys.progress import RETRY_MS, RETRY_MS_MAX, pair_of
 from manager.standbys.sets import StandbySet, is_ready, node_fault
 from manager.store.draft import Draft
@@ -30,12 +30,14 @@ from manager.store.lookup import name_of_node
 from manager.store.view import View
 from manager.volumes import spares
 from manager.volumes.standby_records import with_standbys
-from manager.volumes.upgrade import is_migrated
+from manager.volumes.upgrade import VOLUMES_SINCE, is_migrated
 
 from .passes import (
     DiskFull,
     Nodes,
     Pass,
+    confirm_idle,
+    is_idle,
     make_pass,
     read_held,
     read_standbys,
@@ -46,6 +48,7 @@ from .passes import (
 
 PULL_RETRY_MS_MAX = 3_600_000  # registries limit the number of pulls
 EARLY_MS = 500  # the loop wakes once a second, so a pass may begin so much before its time
+IDLE_SETS_MAX = 500  # in one call, which has a size limit and holds up the node's other calls
 
 log = logging.getLogger(__name__)
 
@@ -78,12 +81,12 @@ class ChoreLeader(Protocol):
 class Chore(NamedTuple):
     """Calls that are due. No two chores with one of the same `locks` may run at once; most are names of volumes.
 
-    A pass has its `job`: it is to be cancelled once that `is_obsolete`.
+    Passes have their `jobs`: they are to be cancelled once one of those `is_obsolete`.
     """
 
     locks: Collection[str]
     run: Callable[[], Awaitable[None]]
-    job: Pass | None = None
+    jobs: Sequence[Pass] = ()
 
 
 class Chores:
@@ -103,18 +106,23 @@ class Chores:
         leader = self._leader
         await leader.update(lambda draft: self.planner.plan(draft, leader.now_ms(), leader.now_ns()))
 
-    def due(self) -> Iterator[Chore]:
-        """Yield what is due, also if it is under way."""
+    def due(self, is_free: Callable[[Collection[str]], bool] = bool) -> Iterator[Chore]:
+        """Yield what is due, also if it is under way. Idle sets share a chore, if their locks `is_free`."""
         view, now_ms = self._leader.view, self._leader.now_ms()
         self._retries = {key: e for key, e in self._retries.items() if now_ms < e[1] + RETRY_MS_MAX}
         yield from self._trash_chores(view)
         yield from self._cleanups(view)
+        idle = defaultdict[tuple[str, str, int], list[tuple[StandbySet, Pass]]](list)
+        upgraded = {each.id for each in view.all(Node) if each.description.feature_level >= VOLUMES_SINCE}
         for each in self.planner.sets(view):
             if (job := self._job(each)) is None:
                 continue
-            if not (pause_of(view, each) or each.is_moving):
-                if min(progress.due_ms for progress in job.progress.values()) <= now_ms + EARLY_MS:
-                    yield Chore(each.names, partial(self._pass_or_note, each, job), job)
+            if not (each.pause or each.is_moving):
+                pair = job.source_node_id, job.node_id
+                if job.has_ids and upgraded.issuperset(pair) and is_idle(job) and not each.is_ending:
+                    idle[*pair, each.interval_ns].append((each, job))
+                elif _is_due(job, now_ms):
+                    yield Chore(each.names, partial(self._pass_or_note, each, job), [job])
                 yield from self._pulls(each, job)
                 for name in (n for n in job.volumes if _has_stray_standby(view, job, n)):
                     remove = partial(self._remove_from_source, job, name)
@@ -126,11 +134,14 @@ class Chores:
             for name in (n for n, e in job.volumes.items() if e.fault and not job.progress[n].is_examined):
                 examine = partial(self._examine_source, job, name)
                 yield from self._retried(job.source_node_id, [name], "examine", examine)
+        for sets in idle.values():
+            yield from self._confirmations([e for e in sets if is_free(e[1].volumes)], now_ms)
 
-    def is_obsolete(self, job: Pass) -> bool:
-        """Tell whether a pass fills a standby that has gone, or has another node now."""
-        now = (self._leader.view.get(Volume, each.id) for each in job.volumes.values())
-        return [each and pair_of(each) for each in now] != list(map(pair_of, job.volumes.values()))
+    def is_obsolete(self, chore: Chore) -> bool:
+        """Tell whether a chore updates a standby that has gone, or has another node now."""
+        then = [each for job in chore.jobs for each in job.volumes.values()]
+        now = (self._leader.view.get(Volume, each.id) for each in then)
+        return [each and pair_of(each) for each in now] != list(map(pair_of, then))
 
     # --- passes ---
 
@@ -161,8 +172,8 @@ class Chores:
     async def pass_now(self, source_node_id: str, name: str, nodes: Nodes) -> None:
         """Make a pass of a volume's set, also during a move. The caller holds the locks of the set's names."""
         each, job = self.find(source_node_id, name)
-        if pause := pause_of(self._leader.view, each):
-            raise FailedPrecondition(f"the standby of volume {name} cannot be updated: {pause}")
+        if each.pause:
+            raise FailedPrecondition(f"the standby of volume {name} cannot be updated: {each.pause}")
         await self._pass(each, job, nodes)
 
     async def _pass_or_note(self, each: StandbySet, job: Pass) -> None:
@@ -183,6 +194,31 @@ class Chores:
             if isinstance(error, DiskFull) and error.node_id == job.node_id:
                 self.planner.note_fit(each, job.node_id, self._leader.now_ms(), has_fitted=False)
             raise
+        self._note_success(each, job, begun_ms, missing)
+
+    def _confirmations(self, sets: Sequence[tuple[StandbySet, Pass]], now_ms: int) -> Iterator[Chore]:
+        """Yield the chores for idle sets with the same nodes and interval. All join one that is due, and stay in step."""
+        for first in range(0, len(sets), IDLE_SETS_MAX):
+            some = sets[first : first + IDLE_SETS_MAX]
+            jobs = [job for _, job in some]
+            if any(_is_due(job, now_ms) for job in jobs):
+                yield Chore(
+                    [name for job in jobs for name in job.volumes], partial(self._confirm, some), jobs
+                )
+
+    async def _confirm(self, sets: Sequence[tuple[StandbySet, Pass]]) -> None:
+        begun_ms = self._leader.now_ms()
+        try:
+            missing = await confirm_idle(self._nodes, [job for _, job in sets], self._leader.now_ns)
+        except CoveyError as error:
+            log.info("idle standbys get a pass each, as they were not confirmed: %s", error)
+            return
+        for each, job in sets:
+            if is_idle(job):
+                self._note_success(each, job, begun_ms, missing)
+
+    def _note_success(self, each: StandbySet, job: Pass, begun_ms: int, lacking: Collection[str]) -> None:
+        missing = [image for image in job.images if image in lacking]
         self.planner.note_fit(each, job.node_id, self._leader.now_ms(), has_fitted=True)
         for progress in job.progress.values():
             progress.note_success(begun_ms + each.interval_ns // 10**6)
@@ -330,6 +366,10 @@ class Chores:
             job.progress[name].source_has_standby = False
 
 
+def _is_due(job: Pass, now_ms: int) -> bool:
+    return any(each.due_ms <= now_ms + EARLY_MS for each in job.progress.values())
+
+
 def _is_down(view: View, node_id: str) -> bool:
     return not is_ready(view, node_id)
 
@@ -351,15 +391,15 @@ def _may_go_to_trash(view: View, former: SpareCopy) -> bool:
     return not spares.awaits_successor(view, former)
 
 
-def _expected_names(view: View) -> dict[str, Sequence[str]]:
+def _expected_names(view: View) -> dict[str, list[str]]:
     """Name, for each node, the volumes of which it is the source, or has the standby or a former one.
 
     A source that has gone back in time does not count: its old disk may have a standby that is newer than its volume.
     """
-    found = dict[str, Sequence[str]]()
+    found = defaultdict[str, list[str]](list)
     for each in with_standbys(view):
         for id in (standby_node(each), *([] if each.fault is VolumeFault.GONE_BACK else [each.home])):
-            found[id] = [*found.get(id, ()), each.name]
+            found[id].append(each.name)
     for former in spares.former_standbys(view):
-        found[former.node_id] = [*found.get(former.node_id, ()), former.name]
+        found[former.node_id].append(former.name)
     return found

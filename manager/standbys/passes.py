@@ -2,7 +2,7 @@
 
 # shell: calls nodes
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
 from covey.errors import Corrupt, CoveyError, FailedPrecondition, ResourceExhausted, Unavailable
@@ -75,15 +75,9 @@ def _lost_times(held: pb.StandbyList, job: Pass) -> Iterator[pb.CommitStandbys]:
     for each in held.standbys:
         progress = job.progress[each.name]
         is_same = each.source_node_id == job.source_node_id and each.snapshot_id == progress.snapshot_id
-        if is_same and (progress.equal_at_ns or 0) > each.equal_at_ns:
-            yield pb.CommitStandbys(
-                snapshot_id=each.snapshot_id,
-                expected={each.name: each.snapshot_id},
-                equal_at_ns=progress.equal_at_ns,
-                source_node_id=job.source_node_id,
-                images=job.images,
-                marks=_messages({each.name: progress.mark} if progress.mark else {}),
-            )
+        if is_same and (at_ns := progress.equal_at_ns or 0) > each.equal_at_ns:
+            marks = {each.name: progress.mark} if progress.mark else {}
+            yield _commit(job, each.snapshot_id, {each.name: each.snapshot_id}, at_ns, marks)
 
 
 def _messages(marks: Mapping[str, VolumeMark]) -> dict[str, objects_pb2.VolumeMark]:
@@ -125,8 +119,9 @@ async def _take_snapshot(nodes: Nodes, job: Pass, held: pb.StandbyList) -> pb.Ta
     ).taken_snapshot
 
 
-async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Sequence[str]:
+async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Collection[str]:
     """Bring the standbys of a set up to date. Returns the images that their node lacks."""
+    _note_idle(job, idle=False)
     held = await read_standbys(nodes, job, durable=False)
     if foreign := [each.name for each in held.standbys if _is_foreign(each, job)]:
         await remove_standbys(nodes, job.node_id, foreign)
@@ -149,14 +144,7 @@ async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Seq
             await _send(nodes, job, volume)
             job.progress[volume.name].stamp = volume.stamp_ns
     marks = _known_marks(job)
-    commit = pb.CommitStandbys(
-        marks=_messages(marks),
-        snapshot_id=taken.id,
-        expected={each.name: each.snapshot_id for each in held.standbys},
-        equal_at_ns=equal_at_ns,
-        source_node_id=job.source_node_id,
-        images=job.images,
-    )
+    commit = _commit(job, taken.id, {e.name: e.snapshot_id for e in held.standbys}, equal_at_ns, marks)
     await nodes.call(NodeCallRequest(node_id=job.node_id, commit_standbys=commit))
     for name, progress in job.progress.items():
         progress.note_held(taken.id, equal_at_ns, marks.get(name))
@@ -168,7 +156,63 @@ async def make_pass(nodes: Nodes, job: Pass, clock_ns: Callable[[], int]) -> Seq
                 each.name == name and each.snapshot_id and not each.promoted
                 for each in left.standbys.standbys
             )
-    return [each for each in job.images if each in held.missing_images]
+    _note_idle(job, idle=taken.unchanged)
+    return held.missing_images
+
+
+def _commit(
+    job: Pass, id: str, expected: Mapping[str, str], equal_at_ns: int, marks: Mapping[str, VolumeMark]
+) -> pb.CommitStandbys:
+    return pb.CommitStandbys(
+        snapshot_id=id,
+        expected=expected,
+        equal_at_ns=equal_at_ns,
+        source_node_id=job.source_node_id,
+        images=job.images,
+        marks=_messages(marks),
+    )
+
+
+def _note_idle(job: Pass, *, idle: bool) -> None:
+    for progress in job.progress.values():
+        progress.is_idle = idle
+
+
+def is_idle(job: Pass) -> bool:
+    """Tell whether the last pass of a set has found that all its volumes equal one snapshot."""
+    rows = job.progress.values()
+    return all(each.is_idle for each in rows) and len({each.snapshot_id for each in rows}) == 1
+
+
+async def confirm_idle(nodes: Nodes, jobs: Sequence[Pass], clock_ns: Callable[[], int]) -> Collection[str]:
+    """Advance the standbys of idle sets that have the same two nodes. Returns the images that their node lacks.
+
+    Only the sets that have advanced are idle afterwards. The others need a pass, which also finds out why.
+    """
+    ids = {name: each.snapshot_id for job in jobs for name, each in job.progress.items()}
+    marks = {name: mark for job in jobs for name, mark in _known_marks(job).items()}
+    for job in jobs:
+        _note_idle(job, idle=False)
+    equal_at_ns = clock_ns()  # before the comparison, so that no lag is understated
+    compare = pb.CompareSnapshots(snapshot_ids=ids, expected=_messages(marks))
+    answer = await nodes.call(NodeCallRequest(node_id=jobs[0].source_node_id, compare_snapshots=compare))
+    if not (jobs := _unchanged(jobs, answer)):
+        return ()
+    confirm = pb.ConfirmStandbys()
+    for job in jobs:
+        own, id = {name: marks[name] for name in job.volumes}, ids[min(job.volumes)]
+        confirm.commits.append(_commit(job, id, dict.fromkeys(own, id), equal_at_ns, own))
+    answer = await nodes.call(NodeCallRequest(node_id=jobs[0].node_id, confirm_standbys=confirm))
+    for job in _unchanged(jobs, answer):
+        _note_idle(job, idle=True)
+        for name, progress in job.progress.items():
+            progress.note_held(ids[name], equal_at_ns, marks[name])
+    return answer.unchanged_volumes.missing_images
+
+
+def _unchanged(jobs: Sequence[Pass], answer: NodeCallResponse) -> list[Pass]:
+    names = set(answer.unchanged_volumes.names)
+    return [each for each in jobs if names.issuperset(each.volumes)]
 
 
 def _is_foreign(held: pb.HeldStandby, job: Pass) -> bool:

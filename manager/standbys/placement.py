@@ -16,7 +16,6 @@ from manager.control.volumes.move_plan import name_conflict
 from manager.control.volumes.users import Room
 from manager.store.lookup import name_of_node
 from manager.store.view import BY_VOLUME, View
-from manager.volumes.standby_records import with_standbys
 
 from .sets import StandbySet, node_fault
 
@@ -94,7 +93,7 @@ class StandbyNodes:
 
 def standby_conflict(view: View, each: StandbySet, node_id: str) -> str:
     """Say that a node has the standby of another volume with one of a set's names; empty if not."""
-    for other in with_standbys(view):
-        if other.home != each.source_node_id and standby_node(other) == node_id and other.name in each.names:
+    for other in (volume for name in each.names for volume in view.find(Volume, BY_VOLUME, name)):
+        if other.home != each.source_node_id and standby_node(other) == node_id:
             return f"node {name_of_node(view, node_id)} has the standby of another volume {other.name}"
     return ""

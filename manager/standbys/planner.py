@@ -32,14 +32,14 @@ class StandbyPlanner:
         self._sets: tuple[int, Sequence[StandbySet]] = -1, ()
         self._unfit_until_ms = dict[tuple[str, str], int]()  # by a volume and a node
         self._check_at_ms = 0
-        self._pinned_at = -1  # the index of a state in which all pins were right
+        self._settled_at = -1  # the index of a state in which a plan has changed nothing
         self._checked_index = -1
         self._checked_due = set[object]()  # what time alone changes: due moves, and nodes that are unfit
 
     def sets(self, view: View) -> Sequence[StandbySet]:
         """Return the sets of a committed state."""
         if self._sets[0] != view.index:
-            self._sets = view.index, find_sets(view)
+            self._sets = view.index, [each._replace(pause=pause_of(view, each)) for each in find_sets(view)]
         return self._sets[1]
 
     def statuses(self, view: View, now_ns: int) -> list[StandbyStatus]:
@@ -55,9 +55,8 @@ class StandbyPlanner:
     def plan(self, draft: Draft, now_ms: int, now_ns: int) -> None:
         """Create, place, update and delete the standbys."""
         sets, stored = self.sets(draft.base), with_standbys(draft)
-        self.progress.keep_only(stored)
         self._unfit_until_ms = {key: ms for key, ms in self._unfit_until_ms.items() if now_ms < ms}
-        leaving = (e for e in stored if 0 < _leaves_at_ns([e]) <= now_ns or _is_stranded(draft, [e]))
+        leaving = (e for e in stored if _must_leave(draft, e, now_ns))
         due = {*self._unfit_until_ms, *(each.id for each in leaving)}
         renews = now_ms >= self._check_at_ms
         checks = due != self._checked_due or (renews and draft.index != self._checked_index)
@@ -65,6 +64,11 @@ class StandbyPlanner:
             self._check_at_ms = now_ms + CHECK_PERIOD_MS
         if checks:
             self._checked_index, self._checked_due = draft.index, {*due}
+        if checks or draft.index != self._settled_at:
+            self.progress.keep_only(stored)
+        else:
+            sets = [each for each in sets if not self._is_at_rest(each, now_ns)]
+            stored = sorted((e for each in sets for e in each.sources if e.standby), key=lambda e: e.id)
         nodes = StandbyNodes(draft, self._unfit_until_ms)
         staying = [each for each in sets if self._stays(draft, each, now_ns)]
         wanted = {source.id for each in staying for source in each.sources}
@@ -78,9 +82,22 @@ class StandbyPlanner:
             elif self._place(draft, nodes, each, now_ns, checks=checks):
                 self._update(draft, nodes, each, now_ns, checks=checks)
         _return_former_standbys(draft)
-        if draft.index != self._pinned_at or draft.changes():
+        if draft.index != self._settled_at or draft.changes():
             spares.update_pins(draft)
-            self._pinned_at = -1 if draft.changes() else draft.index  # the transaction may be refused
+            self._settled_at = -1 if draft.changes() else draft.index  # the transaction may be refused
+
+    def _is_at_rest(self, each: StandbySet, now_ns: int) -> bool:
+        """Tell whether neither the time nor a pass gives a set anything to store, in a state that was planned before."""
+        if each.pause or each.is_ending or each.is_moving:
+            return False
+        for source in each.sources:
+            progress, stored = self.progress.of(source, now_ns), source.standby
+            assert stored is not None, "it has a pause otherwise"
+            if progress.failures or progress.needs_restart or progress.has_last_pass:
+                return False
+            if progress.state(stored, each.interval_ns, "", now_ns) != stored:
+                return False
+        return True
 
     def note_fit(self, each: StandbySet, node_id: str, now_ms: int, *, has_fitted: bool) -> None:
         """Take note of whether the disk of a node had room for the last pass of a set."""
@@ -220,15 +237,19 @@ def _take_back(draft: Draft, volume: Volume, former: SpareCopy) -> None:
     place_standby(draft, volume, former.node_id, equal_at_ns=former.files_ns, mark=former.mark)
 
 
+def _must_leave(view: View, volume: Volume, now_ns: int) -> bool:
+    assert volume.standby is not None, "it has a standby"
+    return 0 < volume.standby.leaves_at_ns <= now_ns or _is_stranded(view, [volume])
+
+
 def _leaves_at_ns(volumes: Sequence[Volume]) -> int:
     return min(filter(None, (each.standby.leaves_at_ns for each in volumes if each.standby)), default=0)
 
 
 def _is_stranded(view: View, volumes: Sequence[Volume]) -> bool:
     """Tell whether the node of these standbys has failed before any was complete, so that nothing is worth a wait."""
-    node = view.get(Node, standby_node(volumes[0]))
-    has_failed = node is not None and node.status.state is NodeState.DOWN and node.reboot is None
-    return has_failed and not any(map(is_complete, volumes))
+    node = None if any(map(is_complete, volumes)) else view.get(Node, standby_node(volumes[0]))
+    return node is not None and node.status.state is NodeState.DOWN and node.reboot is None
 
 
 def _awaits_reboot(view: View, node: Node) -> bool:

@@ -33,6 +33,7 @@ class StandbyProgress:
     error: str = ""
     error_since_ms: int = 0
     is_disk_full: bool = False  # the last failure was for lack of space, on either node
+    is_idle: bool = False  # the last pass has succeeded, and found no change
     has_last_pass: bool = False  # it has all that a removed service has written
     lacks_snapshot: bool = False  # the source has not made the last one that it was asked for
     needs_restart: bool = False
@@ -130,7 +131,9 @@ class ProgressTable:
 
     def of(self, volume: Volume, now_ns: int) -> StandbyProgress:
         """Return the progress of a volume's standby."""
-        return self._rows.setdefault(pair_of(volume), StandbyProgress(now_ns))
+        if (found := self._rows.get(key := pair_of(volume))) is None:
+            found = self._rows[key] = StandbyProgress(now_ns)
+        return found
 
     def keep_only(self, volumes: Iterable[Volume]) -> None:
         """Forget the standbys of all other volumes."""

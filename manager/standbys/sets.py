@@ -1,7 +1,7 @@
 """Finds the volumes that have a standby, in sets that are snapshotted and switched together. Pure."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from covey import limits
@@ -26,7 +26,8 @@ class StandbySet(NamedTuple):
     """The covered volumes of one node that slots connect, and all those slots.
 
     `split` names a service that has covered volumes on other nodes, too. A set `is_ending` if its services were removed.
-    It has no slots then, and a pass `is_last` if it begins after their tasks have ended.
+    It has no slots then, and a pass `is_last` if it begins after their tasks have ended. `containers` has one for each
+    image that the slots need, by the reference that nodes pull. The planner adds `pause`: see `pause_of`.
     """
 
     sources: Sequence[Volume]
@@ -35,6 +36,8 @@ class StandbySet(NamedTuple):
     split: str
     is_ending: bool = False
     is_last: bool = False
+    containers: Mapping[str, ContainerSpec] = {}
+    pause: str = ""
 
     @property
     def source_node_id(self) -> str:
@@ -60,13 +63,6 @@ class StandbySet(NamedTuple):
         """The names of the services."""
         return tuple(sorted({slot.service for slot in self.slots}))
 
-    @property
-    def containers(self) -> dict[str, ContainerSpec]:
-        """A container for each image that the slots need, by the reference that nodes pull."""
-        services = {slot.group.service.id: slot.group for slot in self.slots}.values()
-        found = (spec.task.container for each in services for spec in _specs(each.view, each.service))
-        return {image_reference(each): each for each in found}
-
 
 def find_sets(view: View) -> list[StandbySet]:
     """List all sets, in a stable order."""
@@ -88,16 +84,26 @@ def find_sets(view: View) -> list[StandbySet]:
             intervals.get(volume.id, limits.standby_interval_ns),
         )
         services += (each for name in _users(view, volume.id) for each in view.find(Service, BY_NAME, name))
-    slots = bound_slots(view, _connected(view, services)) if covered else []
+    slots = defaultdict[str, list[BoundSlot]](list)  # by the volumes that they follow
+    for slot in bound_slots(view, _connected(view, services)) if covered else ():
+        for volume in slot.volumes:
+            slots[volume.id].append(slot)
     sets, seen = list[StandbySet](), set[str]()
     ordered = sorted(covered.values(), key=lambda each: (each.home, each.name))
     for first in (each for each in ordered if each.id not in seen):
         reached, users = _closure(first, slots)
         seen |= reached
-        sources = sorted((covered[id] for id in reached & covered.keys()), key=lambda each: each.name)
+        sources = sorted((covered[id] for id in reached if id in covered), key=lambda each: each.name)
         name = next((split[each.id] for each in sources if each.id in split), "")
-        sets.append(StandbySet(sources, users, min(intervals[each.id] for each in sources), name))
+        interval_ns = min(intervals[each.id] for each in sources)
+        sets.append(StandbySet(sources, users, interval_ns, name, containers=_containers(view, users)))
     return [*sets, *_ending_sets(view, covered.keys())]
+
+
+def _containers(view: View, slots: Sequence[BoundSlot]) -> dict[str, ContainerSpec]:
+    services = {slot.group.service.id: slot.group.service for slot in slots}.values()
+    found = (spec.task.container for each in services for spec in _specs(view, each))
+    return {image_reference(each): each for each in found}
 
 
 def _ending_sets(view: View, covered: Collection[str]) -> Iterator[StandbySet]:
@@ -156,18 +162,18 @@ def _connected(view: View, services: Iterable[Service]) -> list[Service]:
         ids = {each.service_id for name in volumes for each in view.find(Revision, BY_VOLUME, name)}
         ids |= {each.id for name in names for each in view.find(Service, BY_NAME, name)}
         ids |= {each.id for each in sidecar_services(view, service.name)}
-        for other in filter(None, (view.get(Service, id) for id in sorted(ids - found.keys()))):
+        for other in filter(None, (view.get(Service, id) for id in sorted(ids.difference(found)))):
             found[other.id] = other
             todo.append(other)
     return list(found.values())
 
 
-def _closure(first: Volume, slots: Sequence[BoundSlot]) -> tuple[set[str], list[BoundSlot]]:
+def _closure(first: Volume, slots: Mapping[str, Sequence[BoundSlot]]) -> tuple[set[str], list[BoundSlot]]:
     """Return the ids of the volumes on the node of `first` that slots tie to it, and those slots."""
     reached, users, todo = {first.id}, dict[str, BoundSlot](), [first]
     while todo:
         volume = todo.pop()
-        for slot in (each for each in slots if each.name not in users and each.follows(volume)):
+        for slot in (each for each in slots.get(volume.id, ()) if each.name not in users):
             users[slot.name] = slot
             new = [e for e in slot.volumes if e.home == first.home and e.id not in reached]
             reached |= {each.id for each in new}

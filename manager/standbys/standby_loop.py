@@ -72,15 +72,20 @@ class StandbyLoop:
                 except (Refused, Unavailable) as error:
                     log.warning("cannot update the standbys now: %s", error)
                 for task, chore in self._running.items():
-                    if chore.job is not None and self._chores.is_obsolete(chore.job):
+                    if self._chores.is_obsolete(chore):
                         task.cancel()
-                for chore in self._chores.due():
-                    if not self._locked.union(*self._wanted).intersection(chore.locks):
+                for chore in self._chores.due(self._is_free):
+                    if self._is_free(chore.locks):
                         self._locked.update(chore.locks)
                         task = group.create_task(self._run(chore), name="standby")
                         self._running[task] = chore
                         task.add_done_callback(lambda done: self._unlock(self._running.pop(done).locks))
                 await within(aligned_s(STANDBY_PLAN_PERIOD_S), self._due.wait())
+
+    def _is_free(self, locks: Collection[str]) -> bool:
+        return self._locked.isdisjoint(locks) and not any(
+            e in wanted for wanted in self._wanted for e in locks
+        )
 
     @staticmethod
     async def _run(chore: Chore) -> None:

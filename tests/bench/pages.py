@@ -110,6 +110,7 @@ SECTIONS = {
         "series.",
     ),
     "test_standbys.py": ("Standby copies", ""),
+    "test_idle_volumes.py": ("Many volumes at rest", ""),
     "test_switch_speed.py": ("Switches after a loss", ""),
     "test_usage_history.py": ("The usage history", ""),
     "test_dns_speed.py": ("DNS", ""),

@@ -1,11 +1,12 @@
 """A node's side of `standbys.proto` and of `PinTrash`, in memory. The files of a volume are a set of rows."""
 
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from covey.errors import AlreadyExists, Conflict, Corrupt, NotFound, ResourceExhausted
+from covey.errors import AlreadyExists, Conflict, Corrupt, CoveyError, NotFound, ResourceExhausted
 from covey.model.assignments import ReportedVolume
 from covey.model.objects import VolumeMark
 from covey.model.volume_marks import snapshot_stamp
@@ -135,6 +136,29 @@ class FakeStandbys(FakeVolumeDisk):
                 stamp_ns=snapshot.stamp_ns,
             )
         return NodeCallResponse(taken_snapshot=taken)
+
+    def _compare_snapshots(self, request: pb.CompareSnapshots) -> NodeCallResponse:
+        self._require_room()
+        found = pb.UnchangedVolumes()
+        for name, id in sorted(request.snapshot_ids.items()):
+            with suppress(CoveyError):
+                self.require(name, from_message(request.expected[name], VolumeMark))
+                volume, snapshot = self.volumes.get(name), self.snapshots.get(name, {}).get(id, ())
+                if volume and volume.is_subvolume and snapshot[:2] == (volume.data_id, volume.rows):
+                    found.names.append(name)
+        return NodeCallResponse(unchanged_volumes=found)
+
+    def _confirm_standbys(self, request: pb.ConfirmStandbys) -> NodeCallResponse:
+        found = pb.UnchangedVolumes(
+            missing_images={i for e in request.commits for i in e.images} - self.images
+        )
+        for each in request.commits:
+            if all(
+                n in self.standbys and self.standbys[n].snapshot_id == each.snapshot_id for n in each.expected
+            ):
+                self._commit_standbys(each)
+                found.names.extend(each.expected)
+        return NodeCallResponse(unchanged_volumes=found)
 
     def _stamp_to_send(self, name: str) -> int:
         """Raise the stamp for a snapshot. That causes no report."""

@@ -1,9 +1,12 @@
-"""What a standby at rest writes to its disk, and which time its node answers, on real Btrfs."""
+"""What a standby at rest reads and writes, when it is confirmed, and which time its node answers, on real Btrfs."""
 
 import asyncio
 import itertools
+import mmap
 import os
 import subprocess
+import time
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -13,12 +16,17 @@ from agent import disk_watcher
 from agent.disk_watcher import DiskWatcher
 from agent.volumes.io import subvolumes
 from agent.volumes.io.snapshot_folders import SnapshotFolders
+from agent.volumes.told_volumes import ToldVolumes
 from covey import limits
+from covey.io import host_mounts
 from covey.io.waiting import cancel_and_wait
+from covey.model.objects import Volume
+from covey.v1 import objects_pb2
 from covey.v1 import standbys_pb2 as pb
 from tests.support.agents.container_bed import ContainerBed
 from tests.support.agents.node_calls import call_bed
-from tests.support.data.standby_bed import make_pass, promote, task, volumes_of, with_agents
+from tests.support.data.standby_bed import data_of, make_pass, promote, task, volumes_of, with_agents
+from tests.support.faults.small_disk import mounted
 from tests.support.waiting import wait_until_async
 
 pytestmark = pytest.mark.root
@@ -136,3 +144,88 @@ async def test_a_time_that_goes_back_is_written_at_once(a: ContainerBed, b: Cont
     id = (await b.runtime.standbys.read(["db"]))[0].snapshot_id
     await b.runtime.standbys.commit(pb.CommitStandbys(snapshot_id=id, expected={"db": id}, equal_at_ns=7))
     assert (written_ns(b), await answered_ns(b)) == (7, 7)
+
+
+async def sent(a: ContainerBed, b: ContainerBed, names: Sequence[str]) -> pb.CompareSnapshots:
+    """Make volumes whose ids are their names, and send each by itself. Returns the leader's next request."""
+    told = ToldVolumes([Volume(each, name=each) for each in names], is_current=True)
+    a.runtime.volumes.told = lambda: told
+    await task(
+        a, f"mkdir /{names[0]}/folder; echo 1 | tee /{'/f /'.join(names)}/f", names, volume_ids=tuple(names)
+    )
+    await a.runtime.volumes.report()  # its first reads set times of access
+    for name in names:
+        await make_pass(a, b, [name])
+    return pb.CompareSnapshots(
+        snapshot_ids={each.name: each.snapshot_id for each in await b.runtime.standbys.read(names)},
+        expected={each: objects_pb2.VolumeMark(id=each) for each in names},
+    )
+
+
+async def unchanged(bed: ContainerBed, **request: object) -> list[str]:
+    return list((await call_bed(bed, **request)).unchanged_volumes.names)
+
+
+def confirmation(ids: dict[str, str], *sets: Sequence[str]) -> pb.ConfirmStandbys:
+    request = pb.ConfirmStandbys()
+    for names in sets:
+        id = ids[names[0]]
+        request.commits.add(snapshot_id=id, expected=dict.fromkeys(names, id), equal_at_ns=time.time_ns())
+    return request
+
+
+@with_agents
+async def test_a_comparison_leaves_out_whatever_may_differ(a: ContainerBed, b: ContainerBed) -> None:
+    names = ["covered", "idle", "unsynced", "mapped", "older", "other", "resent", "gone", "accepted"]
+    request = await sent(a, b, names)
+    assert await unchanged(a, compare_snapshots=request) == sorted(names)
+    with (data_of(a, "mapped") / "f").open("r+b") as file, mmap.mmap(file.fileno(), 0) as memory:
+        memory[0] = ord("2")
+        assert "mapped" not in await unchanged(a, compare_snapshots=request)
+    request.expected["older"].stamp = 10**9
+    request.expected["other"].id = "another"
+    await a.runtime.standbys.take(pb.TakeSnapshot(names=["resent"]))
+    subvolumes.destroy(data_of(a, "gone"))
+    await a.runtime.volumes.accept_files("accepted")
+    (data_of(a, "unsynced") / "f").write_text("2")
+    with mounted(data_of(a, "covered") / "folder", "1m"):
+        assert await unchanged(a, compare_snapshots=request) == ["idle"]
+    await a.restart()
+    assert await unchanged(a, compare_snapshots=request) == []
+
+
+@with_agents
+async def test_only_whole_sets_with_their_snapshot_are_confirmed(a: ContainerBed, b: ContainerBed) -> None:
+    names = ["deleted", "idle", "newer", "one", "two"]
+    ids = dict((await sent(a, b, names)).snapshot_ids)
+    (data_of(a, "newer") / "f").write_text("2")
+    await make_pass(a, b, ["newer"])
+    subvolumes.destroy(volumes_of(b) / ".standby/deleted" / ids["deleted"] / "data")
+    before, written = await b.runtime.standbys.read(names), changes(b)
+    request = confirmation(ids, ["deleted"], ["idle"], ["newer"], ["one", "two"])
+    assert await unchanged(b, confirm_standbys=request) == ["idle"]
+    before[1].equal_at_ns = request.commits[1].equal_at_ns
+    assert (await b.runtime.standbys.read(names), changes(b)) == (before, written)
+
+
+@with_agents
+async def test_more_idle_volumes_need_no_more_reads_of_the_mount_table(
+    a: ContainerBed, b: ContainerBed, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reads, read_bytes = list[Path](), Path.read_bytes
+
+    async def count(names: list[str]) -> int:
+        ids = {each: whole.snapshot_ids[each] for each in names}
+        reads.clear()
+        compare = pb.CompareSnapshots(snapshot_ids=ids, expected=whole.expected)
+        assert await unchanged(a, compare_snapshots=compare) == names
+        assert await unchanged(b, confirm_standbys=confirmation(ids, *([each] for each in names))) == names
+        a.runtime.volumes.note_writers(names)
+        await a.runtime.volumes.report()
+        return reads.count(Path("/proc/self/mountinfo"))
+
+    whole = await sent(a, b, names := ["v1", "v2", "v3", "v4"])
+    (fstab := a.directory / "fstab").write_text(f"/dev/sdb {volumes_of(a)} btrfs nofail\n")
+    monkeypatch.setattr(host_mounts, "FSTAB", fstab)
+    monkeypatch.setattr(Path, "read_bytes", lambda path: reads.append(path) or read_bytes(path))
+    assert await count(names[:1]) == await count(names) > 0

@@ -46,7 +46,7 @@ class StandbyLeader:
             with suppress(errors.Refused, errors.Unavailable):
                 await self.chores.plan()
             self.world.rows.check_reported(self.statuses())
-            for chore in self.chores.due():
+            for chore in self.chores.due(self._locked.isdisjoint):
                 if self._locked.isdisjoint(chore.locks):
                     self._begin(chore)
             await sleep(self.world.clock, _PLAN_MS)
@@ -59,7 +59,7 @@ class StandbyLeader:
         spawn(
             self.world.clock,
             run(),
-            lambda: self.has_ended() or bool(chore.job and self.chores.is_obsolete(chore.job)),
+            lambda: self.has_ended() or self.chores.is_obsolete(chore),
         )
 
     @asynccontextmanager

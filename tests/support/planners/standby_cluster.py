@@ -77,8 +77,8 @@ class _Leader:
 
     def _note(self, kind: str) -> None:
         self._cluster.calls[kind] += 1
-        if kind in self._cluster.errors:
-            raise self._cluster.errors[kind]
+        if error := self._cluster.errors.get("take_snapshot" if kind == "compare_snapshots" else kind):
+            raise error
 
 
 def _finish(work: Coroutine[Any, Any, None]) -> None:
@@ -126,7 +126,10 @@ class _Disks:
 
 
 class StandbyCluster(MovingCluster):
-    """`nodes` are the disks. `calls` counts the calls to nodes by kind, and those with `errors` fail."""
+    """`nodes` are the disks. `calls` counts the calls to nodes by kind, and those with `errors` fail.
+
+    The error of `take_snapshot` is also that of `compare_snapshots`.
+    """
 
     def __init__(self, btrfs: str = "abc") -> None:
         super().__init__()

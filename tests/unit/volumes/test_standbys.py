@@ -95,7 +95,8 @@ def test_passes_send_differences_and_commit_nothing_and_an_idle_volume_is_not_la
     cluster.add_row("new")
     cluster.keep(200)
     assert (node.standby_rows("data"), len(node.images)) == ({"new"}, 1)
-    assert (cluster.calls["whole"], cluster.calls["difference"], cluster.calls["take_snapshot"]) == (1, 1, 21)
+    assert (cluster.calls["whole"], cluster.calls["difference"]) == (1, 1)
+    assert (cluster.calls["take_snapshot"], cluster.calls["compare_snapshots"]) == (3, 18)
     assert cluster.status().lag_ns <= INTERVAL_NS
     assert (cluster.tables.index, troubles(cluster)) == (index, [])
 
