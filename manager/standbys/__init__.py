@@ -10,7 +10,8 @@ What decides:
 
 What carries that out on the leader:
 
-* `passes`: the calls of one pass, and those that clean up. `node_link` makes them, and carries the streams.
+* `passes`: the calls of one pass, those that idle sets share, and those that clean up.
+  `node_link` makes them, and carries the streams.
 * `chores`: decides which of these calls are due.
 * `switches`: the passes and the promotion of a move to a standby.
 * `standby_loop` runs all this, and `standby_server` answers the requests.
@@ -28,4 +29,7 @@ Invariants:
 The time of a standby may be too early, but never too late. While the snapshot stays the same, its node has the time in
 memory, and writes it every ten minutes and at a clean stop. So if that node crashes and the leader changes too, the lag
 can be overstated by ten minutes until the next snapshot. An idle set costs no log entry.
+
+A set is *idle* while its passes find no change. All idle sets with the same two nodes and interval are confirmed by two
+calls, because each call costs a connection. Those only say yes or no: after a no, or an error, the set gets a pass.
 """

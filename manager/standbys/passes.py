@@ -1,4 +1,4 @@
-"""The calls of one pass, as `proto/covey/v1/standbys.proto` orders them, and those that clean up."""
+"""The calls of one pass and of idle sets, as `proto/covey/v1/standbys.proto` orders them, and those that clean up."""
 
 # shell: calls nodes
 

@@ -24,6 +24,7 @@ from manager.metrics.cluster_metrics import cluster_families
 from manager.store.view import BY_TASK
 from tests.support.planners.backup_clusters import MINUTE_S, BackupCluster
 from tests.support.planners.cluster_objects import change
+from tests.support.planners.counted_lines import counted_lines
 from tests.support.planners.data_cluster import mount, with_mounts
 from tests.support.planners.problems import problems_of
 
@@ -33,6 +34,20 @@ BIND = Mount(MountKind.BIND, source="/srv/db", target="/etc/db")
 @pytest.fixture
 def cluster() -> BackupCluster:
     return BackupCluster()
+
+
+def test_series_are_not_planned_again_before_a_commit_or_their_time(cluster: BackupCluster) -> None:
+    def lines(after_s: int) -> int:
+        with counted_lines() as count:
+            assert not cluster.begun(after_s)
+        return count.lines
+
+    for name in "abcde":
+        cluster.back_up(cluster.deploy(name, "", mount(name)), "@daily keep-last=1")
+    assert lines(1) > 3 * lines(1)
+    due_ns = min(each.schedule.next_ns for each in cluster.series())
+    assert not cluster.begun((due_ns - cluster.now_ns()) // 10**9 - 1)
+    assert cluster.begun(2)
 
 
 def test_backups_replace_no_task_and_missed_times_count_as_one(cluster: BackupCluster) -> None:

@@ -4,6 +4,9 @@ import pytest
 
 from covey.errors import Unavailable
 from covey.feature_level import OLDEST_LEVEL
+from manager.standbys.planner import StandbyPlanner
+from manager.store.draft import Draft
+from tests.support.planners.counted_lines import counted_lines
 from tests.support.planners.data_cluster import mount, with_mounts
 from tests.support.planners.standby_cluster import INTERVAL_NS, StandbyCluster
 
@@ -105,3 +108,19 @@ def test_a_standby_becomes_late_without_any_commit_or_failure() -> None:
     cluster.now_ms += 61_000
     cluster.write(lambda draft: cluster.chores.planner.plan(draft, cluster.now_ms, cluster.now_ns()))
     assert [each.is_late for each in cluster.statuses()] == [True, True]
+
+
+def lines_of_plans(sets: int) -> list[float]:
+    """Count the lines for each set, of a first plan and of the next one."""
+    cluster, planner, found = resting(sets), StandbyPlanner(), list[float]()
+    for _ in range(2):
+        with counted_lines() as count:
+            planner.plan(Draft(cluster.tables), cluster.now_ms, cluster.now_ns())
+        found.append(count.lines / sets)
+    return found
+
+
+def test_a_plan_grows_with_the_sets_and_is_not_repeated_at_rest() -> None:
+    (few, _), (many, at_rest) = lines_of_plans(3), lines_of_plans(18)
+    assert many <= few
+    assert at_rest < many / 10
