@@ -3,6 +3,7 @@
 # shell: calls nodes, and passes on what they send
 
 import asyncio
+from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, nullcontext
 
@@ -17,6 +18,9 @@ from manager.store.view import View
 from .passes import DiskFull
 
 PIECES_BUFFERED = 4  # of one stream; the source then waits for the standby's node
+CALLS_AT_ONCE = (
+    8  # to one node. A new leader has a pass due for each set, and so many connections at once time out
+)
 
 
 class NodeLink:
@@ -30,7 +34,9 @@ class NodeLink:
         self._node_calls = node_calls
         self._whole: AbstractAsyncContextManager[None] = nullcontext()
         self._differences: AbstractAsyncContextManager[None] = nullcontext()
+        self._calls = defaultdict[str, AbstractAsyncContextManager[None]](nullcontext)  # by node
         if not is_urgent:
+            self._calls = defaultdict(lambda: asyncio.Semaphore(CALLS_AT_ONCE))
             self._whole = asyncio.Semaphore(limits.standby_whole_copies_at_once)
             self._differences = asyncio.Semaphore(limits.standby_differences_at_once)
 
@@ -52,7 +58,10 @@ class NodeLink:
             limits.standby_first_snapshot_s if request.HasField("take_snapshot") else limits.standby_stall_s
         )
         try:
-            async with self._on(request.node_id, self._node_calls.call_for_manager(request)) as responses:
+            async with (
+                self._calls[request.node_id],
+                self._on(request.node_id, self._node_calls.call_for_manager(request)) as responses,
+            ):
                 while True:
                     async with asyncio.timeout(most_s):
                         response = await anext(responses, None)

@@ -23,6 +23,7 @@ from .node_link import NodeLink
 from .passes import read_standbys
 
 STANDBY_PLAN_PERIOD_S = 1.0  # the end of a chore does not wait for it
+STANDBY_PAUSE_FACTOR = 5  # of a round's processor time: so the ends of many passes share one round
 
 log = logging.getLogger(__name__)
 
@@ -67,6 +68,7 @@ class StandbyLoop:
         async with asyncio.TaskGroup() as group:
             while True:
                 self._due.clear()
+                begun_s = time.thread_time()
                 try:
                     await self._chores.plan()
                 except (Refused, Unavailable) as error:
@@ -80,7 +82,11 @@ class StandbyLoop:
                         task = group.create_task(self._run(chore), name="standby")
                         self._running[task] = chore
                         task.add_done_callback(lambda done: self._unlock(self._running.pop(done).locks))
-                await within(aligned_s(STANDBY_PLAN_PERIOD_S), self._due.wait())
+                left_s = aligned_s(STANDBY_PLAN_PERIOD_S)
+                await asyncio.sleep(
+                    pause_s := min(STANDBY_PAUSE_FACTOR * (time.thread_time() - begun_s), left_s)
+                )
+                await within(left_s - pause_s, self._due.wait())
 
     def _is_free(self, locks: Collection[str]) -> bool:
         return self._locked.isdisjoint(locks) and not any(

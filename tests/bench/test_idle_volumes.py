@@ -2,29 +2,40 @@
 
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from covey.model.quantity import counted
+from covey.model.standbys import StandbyStatus
 from devcluster import members
 from tests.bench.costs import process_cpu_s
 from tests.bench.figures import QUICK, Benchmark
 from tests.support.clusters.btrfs_cluster import btrfs_cluster
 from tests.support.clusters.dev_cluster import DevCluster
-from tests.support.data.standbys import until_sent
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 
 SERVICES = (2, 20) if QUICK else (20, 200)
 REST_S = 12 if QUICK else 60  # stamps are raised once a minute
-LOOK_S = 3.1  # between two listings, which cost the leader too; they meet each phase of the interval
+LOOKS = 3 if QUICK else 10
+LOOK_S = 3.1  # between two listings, which cost the leader too; ten meet each phase of the interval
 
 
 @pytest.fixture(scope="module")
 def dev() -> Iterator[DevCluster]:
     with btrfs_cluster(btrfs=("w1:4g", "w2:4g")) as made:
         yield made
+
+
+def standbys(dev: DevCluster) -> list[StandbyStatus]:
+    time.sleep(LOOK_S)
+    return dev.call(lambda client: client.list_standbys())
+
+
+def are_sent(dev: DevCluster, volumes: int, since_ns: int) -> bool:
+    return sum(each.equal_at_ns >= since_ns for each in standbys(dev)) == volumes
 
 
 def deploy(dev: DevCluster, file: Path, services: int) -> int:
@@ -43,9 +54,9 @@ def deploy(dev: DevCluster, file: Path, services: int) -> int:
         ]
     names = [name for each in volumes.values() for name in each]
     file.write_text("\n".join([*lines, "volumes:", *(f"  {name}:" for name in names)]))
-    dev.covey("stack", "deploy", "--compose-file", str(file), "idle", timeout_s=900)
-    dev.until("all standbys", lambda: len(until_sent(dev, 600)) == len(names), 600)
-    until_sent(dev, 600)
+    dev.covey("stack", "deploy", "--detach", "--compose-file", str(file), "idle", timeout_s=300)
+    for _ in range(3):  # the first copy, the last change, and a pass that finds none
+        dev.until("all standbys", partial(are_sent, dev, len(names), time.time_ns()), 900)
     return len(names)
 
 
@@ -64,10 +75,7 @@ def measure_rest(dev: DevCluster, table: Benchmark, column: str) -> None:
     time.sleep(REST_S)
     for row, then, now in zip(groups, before, cpu_s(), strict=True):
         table.add(row, column, "% of a core", 100 * (now - then) / REST_S)
-    lags_ns = list[int]()
-    for _ in range(10):
-        lags_ns += (each.lag_ns for each in dev.call(lambda client: client.list_standbys()))
-        time.sleep(LOOK_S)
+    lags_ns = [each.lag_ns for _ in range(LOOKS) for each in standbys(dev)]
     table.add("longest lag", column, "s", max(lags_ns) / 1e9)
 
 

@@ -11,7 +11,7 @@ from covey.errors import Corrupt, CoveyError, NotFound, ResourceExhausted, Unava
 from covey.v1.node_calls_pb2 import NodeCallRequest, NodeCallResponse
 from covey.v1.standbys_pb2 import SnapshotVolume
 from manager.api.node_calls import NodeCallServer
-from manager.standbys.node_link import PIECES_BUFFERED, NodeLink
+from manager.standbys.node_link import CALLS_AT_ONCE, PIECES_BUFFERED, NodeLink
 from manager.store.tables import Tables
 
 PIECES = 50
@@ -92,5 +92,20 @@ def test_slow_whole_copies_hold_up_no_difference() -> None:
         for each in whole:
             each.cancel()
         await asyncio.gather(*whole, return_exceptions=True)
+
+    asyncio.run(story())
+
+
+def test_calls_to_one_node_take_turns_and_hold_up_none_to_another() -> None:
+    async def story() -> None:
+        agents, slow = Agents(), NodeCallRequest(node_id="a")
+        slow.send_snapshot.volume.name = "big"
+        calls = [asyncio.create_task(agents.link.call(slow)) for _ in range(3 * CALLS_AT_ONCE)]
+        await asyncio.sleep(0)
+        await agents.link.call(NodeCallRequest(node_id="b"))
+        assert agents.open == CALLS_AT_ONCE
+        for each in calls:
+            each.cancel()
+        await asyncio.gather(*calls, return_exceptions=True)
 
     asyncio.run(story())
