@@ -125,23 +125,26 @@ def file_system_of(path: str, types: Mapping[str, str]) -> str:
     return _of_mount(_walk(path, types)[-1], types)
 
 
-def _of_mount(place: Path, by_point: Mapping[str, str]) -> str:
-    return next((by_point[str(each)] for each in (place, *place.parents) if str(each) in by_point), "")
+def _of_mount(place: Path | str, by_point: Mapping[str, str]) -> str:
+    point = os.fspath(place)
+    while point not in by_point and point != "/":
+        point = point.rpartition("/")[0] or "/"
+    return by_point.get(point, "")
 
 
 def _walk(path: Path | str, types: Mapping[str, str]) -> list[Path]:
     """List the places that the kernel passes to resolve a path, which need not exist. The last is the result."""
-    places, rest, links = [_ROOT], os.fspath(path).split("/"), 0
+    places, rest, links = ["/"], os.fspath(path).split("/"), 0  # as texts: this runs for each volume
     while rest:
-        place = Path(os.path.normpath(places[-1] / rest.pop(0)))
+        place = os.path.normpath(os.path.join(places[-1], rest.pop(0)))
         kind = _of_mount(place, types)
         answers = kind == "tmpfs" or not (is_shared(kind) or kind == "autofs")
-        if answers and str(place) not in types and links < _LINKS_MAX and os.path.islink(place):
+        if answers and place not in types and links < _LINKS_MAX and os.path.islink(place):
             target = os.readlink(place)
-            place = _ROOT if target.startswith("/") else place.parent
+            place = "/" if target.startswith("/") else os.path.dirname(place)
             rest, links = [*target.split("/"), *rest], links + 1
         places.append(place)
-    return places
+    return list(map(Path, places))
 
 
 class HostMounts:
