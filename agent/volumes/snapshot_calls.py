@@ -1,7 +1,5 @@
 """What all calls about snapshots require of the node and of their arguments, and how they fail."""
 
-# shell: reads the mount table
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
