@@ -13,11 +13,12 @@ from msgspec.structs import replace
 from covey import errors
 from covey.derived.recovery_plan import RecoveryPlan
 from covey.model.node_names import NodeNames
-from covey.model.objects import Advice, BackupSeries
+from covey.model.objects import Advice, BackupSeries, Node
 from covey.model.states import AdviceKind
 from covey.wording.advice import advice_command, advice_steps
 from covey.wording.node_recovery import plan_text, switch_warnings
-from tests.sim.copies import commands
+from manager.control.recovery_choice import later_advice
+from tests.sim.copies import commands, restores
 from tests.sim.copies.texts import (
     UNLISTED,
     Hint,
@@ -160,7 +161,7 @@ class _Recovery:
         for series in (each for each in destination.names() if world.tables.get(BackupSeries, each) is None):
             if destination.whole(series)[-1].rows & world.rows.expected[name]:
                 for service in world.services_of(name):
-                    advice = Advice(AdviceKind.RESTORE_BACKUP, service, "1", source=series)
+                    advice = later_advice(world.tables, f"{service}.1", destination.entries[series])
                     yield Hint(advice, advice_command(advice, NodeNames(())), UNLISTED + 1)
 
     def _copies(self, plan: RecoveryPlan) -> dict[str, str]:
@@ -196,13 +197,16 @@ class _Recovery:
 
     async def _take(self, way: _Way) -> None:
         world, name, advice = self._world, way.volume, way.hint.advice
-        world.trace(f"$ {way.hint.command}")
+        command = advice_command(advice, NodeNames(world.tables.all(Node)))
+        world.trace(f"$ {command}")
         self._tried[advice] += 1
         is_same_copy = advice.kind is AdviceKind.MOVE or self._completes_restore(way)
         entries = (e for disk in world.nodes.values() for e in disk.trash if e.id in advice.source.split())
         names = {name, *(each.name for each in entries)}
         try:
-            if way.plan:
+            if command.startswith("covey restore "):
+                await restores.restore(world, command)
+            elif way.plan:
                 await commands.carry_out(world, way.plan)
             else:
                 await self._run(name, advice)
@@ -251,7 +255,7 @@ async def _execute(world: "CopiesWorld", step: Advice) -> None:
         case AdviceKind.USE:
             await commands.use(world, step.volume, step.node_id, step.source)
         case AdviceKind.RESTORE_BACKUP:
-            await commands.restore_backups(world, [step.source], step.node_id, force=step.force)
+            await restores.restore_backups(world, [step.source], step.node_id, force=step.force)
         case AdviceKind.START_EMPTY:
             await commands.start_without_data(world, step.service, step.slot)
             world.seen["empty start"] += 1
