@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from agent.tasks.lifecycle import ContainerPhase
+from agent.volumes.io.disk_room import shortage
 from agent.volumes.io.saved_files import restore_files, save_files
 from agent.volumes.node_volumes import StageFiller, marks_in
 from covey import limits
@@ -161,9 +162,23 @@ class BackupOperations:
                 yield NodeCallResponse(loaded_dump=LoadedDump(damage=str(error)))
             return
         await self._wait_closed(known_task_id(self._node, call))
-        async with aclosing(_read(request, DUMP_FILE)) as dump:
-            loaded = await load_dump(self._node, call, self._volumes.with_room(dump))
+        try:
+            async with aclosing(_read(request, DUMP_FILE)) as dump:
+                loaded = await load_dump(self._node, call, self._volumes.with_room(dump))
+        except (FailedPrecondition, Unavailable) as error:
+            await self._blame_full_disk(str(error))
+            raise
+        if loaded.failure_count:
+            await self._blame_full_disk("\n".join(loaded.failures[:1]))
         yield NodeCallResponse(loaded_dump=loaded)
+
+    async def _blame_full_disk(self, said: str) -> None:
+        """Fail the whole of a load that has had errors if the disk is almost full: the dump is not to blame."""
+        if self._node.state and await asyncio.to_thread(shortage, self._node.state / "volumes"):
+            raise FailedPrecondition(
+                "the dump was not loaded, and the node's disk is full; it needs room for the loaded data beside the "
+                f"replaced files, so free some space, or enlarge it\n{said}"
+            )
 
     async def check(self, call: ReceivedCall) -> AsyncGenerator[NodeCallResponse, None]:
         """Read the beginning of a snapshot, or raise the error that its restore would begin with."""

@@ -92,7 +92,11 @@ async def find_disk_users(node: NodeParts) -> list[DiskUser]:
         )
         found.append(DiskUser(title, node.state / "volumes" / volume.name, volume.bytes))
     for entry in await node.runtime.trash.list(sizes=True):
-        command = "" if entry.note.stays else f"covey trash rm {entry.id}"
+        command = (
+            ""
+            if entry.note.stays or node.runtime.trash.is_needed(entry.note)
+            else f"covey trash rm {entry.id}"
+        )
         found.append(DiskUser("the trash", entry.place, entry.bytes, command, entry.bytes))
     for task_id, size in usage.task_bytes.items():
         folder, record = node.runtime.log_path(task_id).parent, node.tasks.records.get(task_id)

@@ -59,6 +59,9 @@ class NodeTrash(Protocol):
     on_evicted: Callable[[TrashedFiles, str], None]
     """Set by the agent. Gets each entry that is deleted before its time, and the reason."""
 
+    is_needed: Callable[[TrashNote], bool]
+    """Tells whether the undo of a restore needs an entry. It is then deleted neither for space, nor on request."""
+
     collect_images: Callable[[], Awaitable[object]] | None
     """Set by the agent. Called before entries are deleted for space."""
 

@@ -39,10 +39,11 @@ from covey.model.volumes import bound_directory, mounted_type
 from covey.trash.entries import TrashKind, TrashNote
 from covey.trash.folders import names_in
 
+from .io.disk_room import shortage
 from .io.trash import Trash
 from .io.volume_files import STAGE
 from .io.volume_mounts import VolumeMounts
-from .io.volume_program import VolumeFilesError, digest, measure
+from .io.volume_program import VolumeFilesError, digest, measure, work_on_files
 from .io.volume_trash import RemovalTerms, plan_exchange, removal_note, replaced_note, take_away
 from .node_trash import Disposal
 from .node_volumes import (
@@ -184,7 +185,7 @@ class StoredVolumes:
     async def free_bytes(self, *, with_trash: bool = False) -> int:
         """See `NodeVolumes.free_bytes`."""
         try:
-            free = await asyncio.to_thread(self._records.free_bytes)
+            free = await asyncio.to_thread(self._volumes.free_bytes)
             if with_trash:
                 free += (await asyncio.to_thread(self._trash.reclaimable_bytes, self._records.directory))[0]
             return free
@@ -407,6 +408,8 @@ class StoredVolumes:
                             f"volume {name} has mount options, so its current files cannot be "
                             "moved to the trash; restore into another volume"
                         )
+                    if cause is None and self._trash.is_needed(note):
+                        await self._clear_if_full(name, uses)
                     fill = partial(self._stages.fill_from_trash, volume, entry, copy=stays)
                     labels = note.labels if is_same else None
                     warnings = await self._replace_files(
@@ -420,6 +423,15 @@ class StoredVolumes:
                     ]
                 await self._trash.delete(entry, f"copied to volume {name}")  # unless it was renamed
                 return warnings
+
+    async def _clear_if_full(self, name: str, uses: int | None) -> None:
+        """Delete what a failed restore has written, if its undo may lack room otherwise. No task can start on it."""
+        if await asyncio.to_thread(shortage, data := self._volumes.named(name)):
+            async with self._closed(name, uses):
+                try:
+                    await work_on_files("clear", data)
+                except VolumeFilesError as error:
+                    raise Unavailable(f"volume {name} cannot be emptied: {error}") from error
 
     async def _replace_files(
         self,

@@ -203,8 +203,8 @@ def unloaded_dumps(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                 ProblemSeverity.CRITICAL,
                 f"Service {service.name} accepts no connections",
                 "the restore of its dump is under way, has not succeeded, or is due since the cluster was restored",
-                "unless it is under way, stop the service and restore with --force, or keep "
-                f"its current data: covey service start --empty {service.name}",
+                f"unless it is under way, run `covey restore {service.name}`; with --plan it only lists the copies, "
+                f"also its earlier files. Or keep its current data: covey service start --empty {service.name}",
                 service=service.name,
             )
             if facts.now_ns < service.loading_until_ns:

@@ -62,7 +62,7 @@ class Trash:
         self.on_evicted: Callable[[TrashedFiles, str], None] = lambda _entry, _reason: None
         self.collect_images: Callable[[], Awaitable[object]] | None = None
         self.volumes_of_ended: Callable[[str], Iterable[tuple[Path, TrashNote]]] = lambda _container_id: ()
-        self.is_needed: Callable[[TrashNote], bool] = lambda _note: False  # it is not deleted for space
+        self.is_needed: Callable[[TrashNote], bool] = lambda _note: False
         self._deleting = dict[Path, asyncio.Task[str]]()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._evicting = asyncio.Lock()
@@ -304,10 +304,14 @@ class Trash:
     async def remove(self, entry: TrashedFiles, *, unless_marked: bool = False) -> bool:
         """See `NodeTrash.remove`."""
         async with self._evicting:
-            if unless_marked and any(
-                e.number == entry.number and e.note.is_marked for e in await self.list()
-            ):
+            is_marked = any(e.number == entry.number and e.note.is_marked for e in await self.list())
+            if unless_marked and (is_marked or self.is_needed(entry.note)):
                 return False
+            if self.is_needed(entry.note):
+                raise FailedPrecondition(
+                    f"trash entry {entry.id} has the files that volume {entry.note.name} had before its unfinished "
+                    "restore, and they are needed to undo that; `covey cluster status` says how to end it"
+                )
             self._refuse_held(entry)
             deletion = await self.delete(entry, "requested by a user")
         if deletion is not None and (problem := await asyncio.shield(deletion)):

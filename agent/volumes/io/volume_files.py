@@ -304,6 +304,15 @@ def delete(directory: str) -> None:
             syncfs(above)
 
 
+def clear(directory: str) -> None:
+    """Do as `delete` with all that is in a directory."""
+    paths = [os.path.join(directory, name) for name in os.listdir(directory)]
+    for path in paths[1:]:
+        remove_tree(path)
+    for path in paths[:1]:
+        delete(path)
+
+
 @contextmanager
 def _keeping_time(directory: str) -> Iterator[None]:
     """Let a directory have the time that it had, which is the volume's own if it is mounted."""
@@ -342,6 +351,8 @@ def main(work: str, *paths: str) -> int:
                 tidy(*paths)
             case "copy":
                 copy(*paths)
+            case "clear":
+                clear(paths[0])
             case "delete":
                 delete(paths[0])
             case _:

@@ -250,6 +250,29 @@ def test_a_dump_of_postgresql(dev: DevCluster, root: Path) -> None:
 
 
 @pytest.mark.campaign
+def test_a_dump_that_fills_the_disk_is_undone(tmp_path: Path) -> None:
+    with btrfs_cluster(workers=1, btrfs=("w1:1g",)) as dev, destination(dev, tmp_path):
+        image = database_image.push(dev.paths, "test/postgres", POSTGRES.image())
+        dev.create(
+            *("db", *SAVED, ON_W1, f"--mount=source=db,target={POSTGRES.data}", "--backup-database=postgres"),
+            *(*(f"--env={k}={v}" for k, v in POSTGRES.env.items()), image),
+        )
+        dev.create("filler", ON_W1, "--mount=source=filler,target=/f", dev.tools)
+        dev.until("the server", lambda: shell(dev, POSTGRES.health, "db"), 180)
+        rows = "SELECT n, repeat(md5(n::text), 30) AS text FROM generate_series(1, 150000) AS n"
+        shell(dev, POSTGRES.asking(f"CREATE TABLE sales AS {rows}"), "db")
+        dev.covey("backup", "run", "db", timeout_s=300)
+        shell(dev, POSTGRES.asking("INSERT INTO sales VALUES (0)") + " && sync", "db")
+        free_kib = int(shell(dev, "df -k /f", "filler").split()[-3])
+        shell(dev, f"fallocate -l {free_kib - 170_000}k /f/large", "filler")
+        said = restore(dev, "db", "--from", "backup", code=1)
+        assert "the node's disk is full" in said
+        assert "db.1 runs on the files that it had" in said
+        count = POSTGRES.asking("SELECT count(*) FROM sales")
+        dev.until("all rows", lambda: shell(dev, count, "db") == "150001", 180)
+
+
+@pytest.mark.campaign
 def test_the_copies_on_other_nodes(tmp_path: Path) -> None:
     def lose(node: str) -> None:
         nodes.power_loss(dev.paths, node)

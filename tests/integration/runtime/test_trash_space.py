@@ -9,7 +9,7 @@ import pytest
 from agent.volumes.node_trash import TrashPolicy
 from agent.volumes.stored_volumes import StoredVolumes
 from agent.volumes.volumes import UNWRITTEN
-from covey.errors import InvalidArgument
+from covey.errors import FailedPrecondition, InvalidArgument
 from covey.io.waiting import cancel_and_wait
 from tests.support.data.node_volumes import MIB, agent_volumes, archive, pieces, restore, write
 from tests.support.faults import small_disk
@@ -74,8 +74,23 @@ async def test_a_disk_that_fills_keeps_the_files_that_an_undo_needs(volumes: Sto
     volumes._trash.is_needed = lambda note: True
     await fill(volumes, other=16)
     assert not await volumes._trash.collect()
+    (entry,) = await volumes._trash.list()
+    with pytest.raises(FailedPrecondition, match="they are needed to undo that"):
+        await volumes._trash.remove(entry)
     volumes._trash.is_needed = lambda note: False
     assert await volumes._trash.collect()
+
+
+@on_20_mib
+async def test_an_undo_needs_no_free_space(volumes: StoredVolumes) -> None:
+    await fill(volumes, data=2)
+    await restore(volumes, "a")
+    volumes._trash.is_needed = lambda note: True
+    with pytest.raises(OSError, match="No space left"):
+        (volumes._volumes.named("data") / "loaded").write_bytes(bytes(20 * MIB))
+    (entry,) = await volumes._trash.list()
+    await volumes.revert("data", entry.number, volumes.uses("data"), keep=False)
+    assert [each.name for each in volumes._volumes.named("data").iterdir()] == ["rows"]
 
 
 @on_20_mib
