@@ -198,7 +198,7 @@ class CheckedVolumes(CopyingVolumes):
         marks = list[VolumeMark]()
         for name in sorted(expected):
             await self._resume(name)
-            files_now = "" if stamp is None else await asyncio.to_thread(self._records.fingerprint, name)
+            files_now = "" if stamp is None else await asyncio.to_thread(self._volumes.fingerprint, name)
             try:
                 with disk_errors(name, "compared"):
                     await self._change(
@@ -321,6 +321,15 @@ class CheckedVolumes(CopyingVolumes):
                 volume,
                 directory.mark,
                 is_as_sent=self.is_as_sent(volume.name),
-                saved_stamp=self._records.saved_stamp(volume.name),
+                saved_stamp=self._saved_stamp(volume.name),
             ),
+        )
+
+    def _saved_stamp(self, name: str) -> int:
+        """Return the stamp from which on copies have all the present files of a volume; 0 if there may be none."""
+        record = self._records.read(name)
+        return (
+            record.saved_stamp
+            if record and record.saved and record.saved == self._volumes.fingerprint(name)
+            else 0
         )

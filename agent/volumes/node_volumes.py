@@ -60,7 +60,7 @@ class VolumeRecord(Struct, frozen=True):
     It has a `mark` once the managers have told its id, and gets `next_mark` if the restore under way is completed.
     `source` and `next_source` go with those: the mark that the files had, if they come from the trash.
     While it is `used`, but nothing was written to it, `untouched` is the fingerprint of its files (`io/change_times.py`).
-    `saved` is their fingerprint at its last backup, and `saved_stamp` the stamp of the first backup that found them so.
+    `saved` is their fingerprint at its last backup or restore, and `saved_stamp` the stamp from which on they were so.
     `made_for` is SERVICE:PATH of the mount for which an anonymous volume was created.
 
     Three fields count only in the copy that outlives the volume's disk. `is_mount`: its directory was a mount point.

@@ -12,7 +12,6 @@ While a disk of fstab is missing, its volumes are not lost, and all access raise
 
 import logging
 import os
-import shutil
 import threading
 import time
 from collections import Counter, deque
@@ -37,6 +36,7 @@ from covey.model.containers.compose_client import OWNER_LABEL, owned_volume_text
 from covey.model.objects import VolumeMark
 from covey.model.specs import Mount
 from covey.model.stacks import stack_of
+from covey.model.volume_marks import AS_RESTORED
 from covey.model.volumes import (
     ANONYMOUS_LABEL,
     UNMOUNTED,
@@ -57,7 +57,7 @@ from .used_volumes import UsedVolumes
 from .volume_errors import VolumeLost
 from .volume_losses import VolumeLosses
 from .volume_stamps import VolumeStamps
-from .volumes import DATA_ID, UNFILLED, UNWRITTEN, Volumes
+from .volumes import DATA_ID, UNFILLED, UNWRITTEN, Volumes, make_empty
 
 _FILE = "volume.json"
 _UNMOUNTED_YET = "-"  # in place of a fingerprint, until the image has filled the volume
@@ -211,20 +211,11 @@ class VolumeRecords:
             return before
         return after
 
-    def fingerprint(self, name: str) -> str:
-        """See `change_times.fingerprint`."""
-        return fingerprint(str(self._volumes.named(name)), mounted_types())
-
     def note_saving(self, name: str, files_now: str, stamp: int) -> None:
-        """Remember the `fingerprint` that a volume had before it got the stamp of a backup."""
+        """Remember the fingerprint that a volume had before it got the stamp of a backup."""
         with self._lock:
             if (volume := self.read(name)) is not None and not volume.restoring and volume.saved != files_now:
                 self._try_writing(volume, replace(volume, saved=files_now, saved_stamp=stamp))
-
-    def saved_stamp(self, name: str) -> int:
-        """Return the stamp from which on backups have all the present files of a volume; 0 if there may be none."""
-        volume = self.read(name)
-        return volume.saved_stamp if volume and volume.saved and volume.saved == self.fingerprint(name) else 0
 
     def is_unwritten(self, name: str) -> bool:
         """Tell whether a volume that a container can write to has only the files that it had before."""
@@ -407,6 +398,7 @@ class VolumeRecords:
                     restored_ns = max(time.time_ns(), volume.restored_ns + 1)
                     volume = replace(volume, used=True, restored_ns=restored_ns, source=volume.next_source)
                     volume = replace(volume, mark=volume.next_mark or volume.mark, untouched="")
+                    volume = replace(volume, saved=self._volumes.fingerprint(name), saved_stamp=AS_RESTORED)
                     volume = self._losses.remember(name, volume, mounted_types())
                 ended = replace(volume, restoring=False, next_mark=None, next_source=None)
                 self._write(self._directory_of(name), ended, has_new_files=completed)
@@ -420,10 +412,6 @@ class VolumeRecords:
                     self._write(self._directory_of(name), moved)
                 self.stamps.advance(self._directory_of(name), moved)
                 self._losses.remember(name, moved, mounted_types())
-
-    def free_bytes(self) -> int:
-        """The space that is left for volumes without options."""
-        return shutil.disk_usage(self.directory if self.directory.exists() else self.directory.parent).free
 
     def read(self, name: str, host: HostMounts | None = None) -> VolumeRecord | None:
         """The record of a volume; None if there is no such volume. Pass `host` to read many."""
@@ -447,7 +435,7 @@ class VolumeRecords:
         with self._lock:
             found = self.read(volume.name)
             if found is None:
-                return self._make(replace(volume, used=False), None if volume.options else _make_empty)
+                return self._make(replace(volume, used=False), None if volume.options else make_empty)
         if volume.options and found.options != volume.options:
             raise AlreadyExists(
                 f"volume {volume.name} already exists, with {options_text(found.options)}; "
@@ -607,8 +595,3 @@ class VolumeRecords:
         # The file must keep the private mode that `write_atomic` gives it, because options may have passwords.
         write_atomic(directory / _FILE, msgspec.json.encode(volume))
         self.changes += 1
-
-
-def _make_empty(data: Path) -> None:
-    data.mkdir()
-    data.chmod(0o755)

@@ -20,10 +20,12 @@ import msgspec
 from agent.open_in_root import directory_in_root
 from covey.errors import InvalidArgument, Unavailable
 from covey.io.files import write_atomic
+from covey.io.host_mounts import mounted_types
 from covey.io.trees import remove_tree, walk_tree
 from covey.model.volumes import is_volume_name
 
 from .io import subvolumes
+from .io.change_times import fingerprint
 
 UNFILLED = "unfilled"
 UNWRITTEN = "unwritten"  # exists from a restore until a container gets write access
@@ -44,6 +46,14 @@ class Volumes:
         if not is_volume_name(name):
             raise InvalidArgument(f"volume name {name!r} must be letters, digits, '_', '.' and '-'")
         return self._directory / name / "data"
+
+    def fingerprint(self, name: str) -> str:
+        """Return a text that any write to a volume changes; empty if it has too many files. It blocks."""
+        return fingerprint(str(self.named(name)), mounted_types())
+
+    def free_bytes(self) -> int:
+        """The space that is left for volumes without options."""
+        return shutil.disk_usage(self._directory if self._directory.exists() else self._directory.parent).free
 
     def stage(self, name: str) -> Path:
         """Where the files of a volume without options are exchanged. No container can write there."""
@@ -188,3 +198,9 @@ def _copy_tree(source: Path, target: Path) -> None:
 def _copy_owner(status: os.stat_result, source: Path, copy: Path) -> None:
     os.chown(copy, status.st_uid, status.st_gid)
     shutil.copystat(source, copy)
+
+
+def make_empty(data: Path) -> None:
+    """Make the directory of a new volume."""
+    data.mkdir()
+    data.chmod(0o755)

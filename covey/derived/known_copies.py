@@ -88,13 +88,12 @@ class KnownCopies:
     """The list, for one state of the cluster. It reads only the store, and each part of that once.
 
     The store has the time and the mark of a standby only as of its last transition or pause. `standbys` may have later
-    ones, by the ids of their volumes. A moment after `now_ns` counts as unknown, so that it never wins.
+    ones. A moment after `now_ns` counts as unknown, so that it never wins.
     """
 
-    def __init__(
-        self, view: StoredObjects, standbys: Mapping[str, StandbyStatus] | None = None, now_ns: int = 0
-    ) -> None:
-        self.view, self._standbys, self._now_ns = related(view), standbys or {}, now_ns
+    def __init__(self, view: StoredObjects, standbys: Iterable[StandbyStatus] = (), now_ns: int = 0) -> None:
+        self.view, self._now_ns = related(view), now_ns
+        self._standbys = {(each.source_node_id, each.volume): each for each in standbys}
         self._lists, self._currents = dict[str, list[KnownCopy]](), dict[str, dict[str, Volume]]()
         self._owned = defaultdict[tuple[str, str], list[tuple[int, KnownCopy]]](list)  # by name and owner
         self._writers = dict[str, Advice]()  # by volume: its service and slot
@@ -222,6 +221,8 @@ class KnownCopies:
             return replace(copy, is_covered=False, has_own_writes=not copy.is_removed)
         if copy.is_removed or copy.is_covered or copy.kind == CopyKind.CURRENT:
             return copy
+        if self._locate(copy)[0].is_as_backed_up(copy.mark):
+            return copy
         if copy.history_id not in self._by_id(copy.volume):
             return replace(copy, has_own_writes=self._is_held(copy, pin))
         lacks = {
@@ -318,7 +319,11 @@ class KnownCopies:
 
     def _standby(self, volume: Volume) -> KnownCopy:
         assert volume.standby is not None, "it is complete"
-        name, node_id, status = volume.name, volume.standby.node_id, self._standbys.get(volume.id)
+        name, node_id, status = (
+            volume.name,
+            volume.standby.node_id,
+            self._standbys.get((volume.home, volume.name)),
+        )
         latest = status if status and status.equal_at_ns else volume.standby
         found = self._on_node(f"{volume.id}:standby", name, CopyKind.STANDBY, node_id)
         found = replace(found, at_ns=latest.equal_at_ns, mark=latest.mark, owner_id=volume.id)

@@ -19,6 +19,7 @@ from typing import NamedTuple
 from covey import limits
 
 from .objects import Fork, Volume, VolumeMark
+from .volume_marks import AS_RESTORED
 
 Branch = tuple[str, int]
 
@@ -92,6 +93,11 @@ class VolumeHistory:
         """Tell whether the volume still goes on from an empty start, and has nothing of the volume `id`."""
         began_empty = any(each.is_empty and branch_of(each.to) in self.line for each in self.volume.forks)
         return began_empty and id not in self.ancestors
+
+    def is_as_backed_up(self, mark: VolumeMark | None) -> bool:
+        """Tell whether some files are still those that the restore of a backup has written."""
+        fork = self._begun.get(branch_of(mark)) if mark and mark.stamp == AS_RESTORED else None
+        return fork is not None and bool(fork.backups)
 
     def unmarked(self, id: str) -> VolumeMark:
         """Stand in for the mark of a copy of the volume `id` that has none. It is from before the first fork."""

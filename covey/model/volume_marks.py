@@ -17,6 +17,10 @@ with the store, and goes on counting. With this step it does not catch up with i
 """
 
 
+AS_RESTORED = 1
+"""In place of a stamp: nothing was written to a directory since the restore that began its generation."""
+
+
 def mark_of(volume: Volume) -> VolumeMark:
     """Return what the directory of a volume must have at least."""
     return VolumeMark(volume.id, volume.generation, volume.stamp)

@@ -36,7 +36,10 @@ def diverged_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     names = {each.name for each in facts.view.all(Volume) if each.forks}
     names.update(each.name for each in facts.view.all(SpareCopy) if each.pinned_for)
     for volume in (each for name in sorted(names) for each in facts.copies.current(name)):
-        others = [e for e in facts.copies.beside(volume) if e.has_own_writes and _is_settled(facts, e)]
+        found = [each for each in facts.copies.beside(volume) if each.has_own_writes]
+        unsettled = {each.node_id for each in found if not _is_settled(facts, each)}
+        # A node that is down may have a later copy than those in its trash.
+        others = [e for e in found if _is_settled(facts, e) and not (e.obstacle and e.node_id in unsettled)]
         for service in services_needing(facts.copies.view, volume)[:1] if others else ():
             for other in others:
                 yield ClusterProblem(

@@ -21,7 +21,6 @@ from manager.control.paging import split_pages
 from manager.control.volumes.moves import check_planned
 from manager.store.lookup import find_node
 from manager.store.store import Store
-from manager.volumes import records
 from manager.volumes.standby_records import hasten_standbys_on
 
 from .standby_loop import StandbyLoop
@@ -80,9 +79,7 @@ class StandbyServer:
     async def _list_copies(
         self, request: pb.ListKnownCopiesRequest, caller: Caller
     ) -> AsyncIterator[pb.ListKnownCopiesResponse]:
-        standbys = self.leading_loop().statuses()
-        found = ((records.at_place(self._store, e.source_node_id, e.volume), e) for e in standbys)
-        known = KnownCopies(self._store, {v.id: e for v, e in found if v is not None}, time.time_ns())
+        known = KnownCopies(self._store, self.leading_loop().statuses(), time.time_ns())
         # The leader does its other work between two pages.
         for names in split_pages(sorted(set(request.volumes)) or known.names()):
             for page in split_pages(

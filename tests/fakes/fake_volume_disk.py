@@ -14,6 +14,7 @@ from covey.model.assignments import ReportedTrash, ReportedVolume, TrashReport, 
 from covey.model.objects import Volume, VolumeMark
 from covey.model.states import VolumeState
 from covey.model.volume_marks import (
+    AS_RESTORED,
     compared,
     fault_of,
     is_directory_of,
@@ -237,6 +238,7 @@ class FakeVolumeDisk:
         volume = self.create(name)
         volume.data_id, volume.rows, volume.restored_ns = self.new_id(), rows, self.now_ns()
         volume.mark, volume.source = restored, entry and entry.files_mark
+        volume.saved, volume.saved_stamp = (volume.data_id, rows), AS_RESTORED
         self.on_change()
         return self.directory(name)
 

@@ -163,7 +163,7 @@ def _may_follow(copy: KnownCopy, other: KnownCopy) -> bool:
     """Tell whether the last files of a directory may be later than a copy. They are if they have its stamp."""
     if copy.mark and other.mark and copy.mark.id == other.mark.id:
         return (copy.mark.generation, copy.mark.stamp) >= (other.mark.generation, other.mark.stamp)
-    return not 0 < copy.latest_ns < other.at_ns
+    return not 0 < copy.latest_ns < other.latest_ns
 
 
 # --- a slot that goes to another node ---

@@ -13,6 +13,7 @@ from covey.model.backups import SeriesEntry, slot_name, source_text
 from covey.model.names import listed, node_name
 from covey.model.objects import Service
 from covey.model.service_restores import BACKUP, ListedCopy, ServiceRestorePlan
+from covey.model.standbys import StandbyStatus
 from covey.model.volume_moves import PlannedMove
 from covey.wording.known_copies import moment_text
 from covey.wording.ways_back import copy_name
@@ -61,8 +62,8 @@ class RestoreQuery(NamedTuple):
 class RestoreChoice:
     """One choice, for one state of the cluster. After `select`, it has a `refusal`, or is ready to `plan`.
 
-    `equal_at` has the times of the standbys, by name. `found` are the series that the destination lists, unless it is
-    `unreadable`. The service whose backups go `into` another one need not exist.
+    `equal_at` has the times that the disks of the `standbys` have, by name. `found` are the series that the destination
+    lists, unless it is `unreadable`. The service whose backups go `into` another one need not exist.
     """
 
     def __init__(
@@ -72,10 +73,11 @@ class RestoreChoice:
         equal_at: Mapping[str, int] | None = None,
         found: Sequence[SeriesEntry] = (),
         unreadable: str = "",
+        standbys: Sequence[StandbyStatus] = (),
     ) -> None:
         self._view, self._query, self._found, self._unreadable = view, query, found, unreadable
         self._equal_at, self._slots = equal_at or {}, [] if query.into else find_slots(view, query.name)
-        self._known = KnownCopies(view, now_ns=query.now_ns)
+        self._known = KnownCopies(view, standbys, query.now_ns)
         self._slot: SlotData | None = None
         self._copies, self._backups = list[KnownCopy](), list[ChosenBackup]()
         self._is_listed = not query.copies

@@ -112,7 +112,9 @@ class ServiceRestoreServer:
             found = await self._series(choice) if choice.needs_backups else []
         except CoveyError as error:
             unreadable = str(error)  # the destination may have been on the lost host
-        choice = RestoreChoice(self._store, query, equal_at, found, unreadable)
+        choice = RestoreChoice(
+            self._store, query, equal_at, found, unreadable, self._tools.standbys.statuses()
+        )
         choice.select()
         return choice
 

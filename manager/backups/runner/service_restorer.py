@@ -34,6 +34,7 @@ from covey.model.objects import (
     VolumeMark,
 )
 from covey.model.services.slot_key import slot_number
+from covey.model.standbys import StandbyStatus
 from covey.model.states import VolumeState
 from covey.model.volume_moves import PlannedMove
 from covey.v1 import backups_pb2 as pb
@@ -68,6 +69,10 @@ ProgressSteps = AsyncGenerator[pb.BackupProgress, None]
 
 class StandbyCalls(Protocol):
     """The leader's calls for standbys (`manager.standbys.switches`)."""
+
+    def statuses(self) -> list[StandbyStatus]:
+        """Describe all standbys, as of their last passes."""
+        ...
 
     def read_times(self, moves: Sequence[PlannedMove]) -> Awaitable[dict[str, int]]:
         """Ask until when the standbys of some switches have all writes."""

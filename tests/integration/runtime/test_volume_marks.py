@@ -17,7 +17,7 @@ from covey.errors import FailedPrecondition, Unavailable
 from covey.model.assignments import ReportedTrash, ReportedVolume, VolumeVerdict
 from covey.model.objects import Advice, Fork, Retirement, Volume, VolumeMark, VolumeOperation
 from covey.model.states import OperationKind, VolumeFault, VolumeState
-from covey.model.volume_marks import SNAPSHOT_STEP, mark_of
+from covey.model.volume_marks import AS_RESTORED, SNAPSHOT_STEP, mark_of
 from covey.v1 import objects_pb2
 from covey.v1 import standbys_pb2 as pb
 from covey.v1.volumes_pb2 import BackUpVolume, CreateVolume, RemoveVolumes
@@ -372,6 +372,15 @@ async def test_a_directory_with_a_write_since_its_backup_goes_beyond_that(a: Con
     tell(a, replace(retired(volume, is_permanent=True), was_in_use=True))
     await a.runtime.volumes.report()
     assert [each.mark for each in await entries(a)] == [VolumeMark("one", 0, 11)]
+
+
+@with_agents
+async def test_a_directory_says_that_it_is_unchanged_since_its_restore(a: ContainerBed) -> None:
+    volume = await written(a, "1")
+    await a.runtime.volumes.restore("db", pieces(ARCHIVE), None, keep=False)
+    tell(a, replace(retired(volume, is_permanent=True), generation=1, was_in_use=True))
+    await a.runtime.volumes.report()
+    assert [each.mark for each in await entries(a)] == [VolumeMark("one", 1, AS_RESTORED)]
 
 
 @with_agents

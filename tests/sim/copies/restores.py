@@ -160,6 +160,9 @@ class Files(node_files.NodeFiles):
         rows = next(each.rows for each in made if each.id == load.snapshot_id)
         make_writable(self._world, disk, load.volume, rows)
         disk.replace_files(load.volume, rows, from_message(load.mark, VolumeMark))
+        if load.only_empty:  # a real node has no such fingerprint once the dump is loaded
+            disk.volumes[load.volume].saved = None
+            self._world.rows.loaded.add((disk.node, rows))
         self._world.seen["restored backup"] += not load.only_empty
 
     async def send(self, name: str, from_node_id: str, to_node_id: str) -> NodeCallResponse:
@@ -184,7 +187,6 @@ def make_writable(world: "CopiesWorld", disk: Disk, name: str, rows: Rows) -> No
         )
     disk.make_way(name)
     world.rows.released |= disk.rows_of(name) - rows
-    world.rows.restored.add((disk.node, rows))
 
 
 def take_from_trash(world: "CopiesWorld", disk: Disk, id: str) -> None:
@@ -205,6 +207,7 @@ class Standbys:
 
     def __init__(self, world: "CopiesWorld") -> None:
         self._world, self._leader = world, world.leading
+        self.statuses = self._leader.statuses
 
     async def read_times(self, moves: Sequence[PlannedMove]) -> dict[str, int]:
         leader, equal_at = self._leader, dict[str, int]()

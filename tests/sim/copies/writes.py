@@ -54,7 +54,7 @@ class WriteChecker:
         ]()  # the files of old disks that the user has replaced, and of removed volumes
         # By node and volume, until they are in the trash: sound files for which the user has chosen these others.
         self.discarded: dict[tuple[str, str], Rows] = {}
-        self.restored = set[tuple[str, Rows]]()  # what nodes have got by restores
+        self.loaded = set[tuple[str, Rows]]()  # what nodes have got from dumps
         self.lost_ms = 0.0  # when the files of a disk were last destroyed
         self._written_ms = list[float]()  # by number
         self._counted = set[int]()  # all that were ever expected
@@ -245,8 +245,8 @@ class WriteChecker:
                 continue
             if each.is_pinned:
                 yield f"(d) entry {each.id} on {node} stays pinned, although the data is back"
-            elif (node, each.rows) in self.restored:
-                continue  # "Which copy is the best" in the manual: it has had no backup since it was restored
+            elif (node, each.rows) in self.loaded:
+                continue  # "Which copy is the best" in the manual: it has had no backup since its dump was loaded
             elif f"trash rm {each.id}" in problems and not self._has_unsent_companion(node, each):
                 yield f"(e) a false alarm: entry {each.id} on {node} has nothing of its own"
 

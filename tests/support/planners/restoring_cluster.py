@@ -25,6 +25,7 @@ from covey.model.objects import (
     VolumeStandby,
 )
 from covey.model.service_restores import ServiceRestorePlan
+from covey.model.standbys import StandbyStatus
 from covey.model.states import NodeState
 from covey.model.volume_marks import mark_above, mark_of
 from covey.model.volume_moves import PlannedMove
@@ -118,6 +119,9 @@ class Leader:
     async def repository(self, series: SeriesEntry, number: int) -> Repository:
         return Repository(series.name, "key")
 
+    def statuses(self) -> list[StandbyStatus]:
+        return self._cluster.statuses
+
     async def read_times(self, moves: Sequence[PlannedMove]) -> dict[str, int]:
         return {e.name: e.standby.equal_at_ns for e in self.all(Volume) if e.standby and moves}
 
@@ -141,6 +145,7 @@ class RestoringCluster(LosingCluster):
         self.failed_statements, self.unreadable, self.trash_off = 0, "", False
         self.served = set[tuple[str, ...]]()  # all that clients of `db` could ever see
         self.said, self.shown = list[str](), ServiceRestorePlan()
+        self.statuses = list[StandbyStatus]()  # what only the leader knows
         self._numbers, self._retirements = Counter[str](), dict[tuple[str, str], Volume]()
 
     # --- setting the scene ---

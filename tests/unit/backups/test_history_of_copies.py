@@ -10,7 +10,7 @@ from covey.model.backups import Backup, SeriesEntry, series_name
 from covey.model.objects import BackupSeries, BackupSource, Fork, Meta, Node, SpareCopy, Volume, VolumeMark
 from covey.model.states import NodeState, VolumeFault
 from covey.model.volume_history import VolumeHistory
-from covey.model.volume_marks import mark_of
+from covey.model.volume_marks import AS_RESTORED, mark_of
 from manager.backups.planner import BackupAttempt, record_end, record_removal, record_success, stamp_attempt
 from manager.backups.stamps import next_marks
 from manager.control.lost_nodes import find_lost_node, find_lost_service
@@ -442,3 +442,36 @@ def test_the_first_backup_of_a_volume_follows_those_of_a_removed_one_of_its_name
     assert next_marks(BackupSeries(), [Volume("new", name="data")], (), [removed]) == [
         VolumeMark("new", 0, 8)
     ]
+
+
+def alarms(cluster: StampingCluster) -> list[str]:
+    return [each.text for each in problems_of(cluster) if "another copy" in each.title]
+
+
+def in_trash(cluster: StampingCluster, node_id: str, mark: VolumeMark) -> None:
+    entry = SpareCopy(f"{node_id}.entry", name="data", node_id=node_id, entry_id="entry", mark=mark)
+    cluster.write(lambda draft: draft.put(replace(entry, is_permanent=True)))
+
+
+@pytest.mark.parametrize(("stamp", "count"), [(AS_RESTORED, 0), (99, 1)])
+def test_a_copy_that_is_unchanged_since_its_restore_raises_no_alarm(
+    cluster: StampingCluster, stamp: int, count: int
+) -> None:
+    cluster.add("db", mount("data"))
+    cluster.go_back(cluster.save())
+    restored = mark_of(cluster.location("c"))
+    cluster.lose()
+    cluster.take(*cluster.recover().steps)
+    in_trash(cluster, "b", replace(restored, stamp=stamp))
+    assert len(alarms(cluster)) == count
+
+
+def test_no_alarm_names_an_entry_of_a_lost_node_that_may_have_a_later_copy(cluster: StampingCluster) -> None:
+    cluster.add("db", mount("data"))
+    cluster.save()
+    in_trash(cluster, "c", cluster.raise_stamp(cluster.location("c")))
+    cluster.raise_stamp(cluster.location("c"))
+    cluster.lose()
+    cluster.take(*cluster.recover().steps)
+    assert [each.kind for each in cluster.copies() if each.has_own_writes] == ["old", "trash"]
+    assert alarms(cluster) == []

@@ -9,7 +9,9 @@ from msgspec.structs import replace
 from covey.errors import CoveyError, FailedPrecondition, InvalidArgument, Unavailable
 from covey.model.objects import Service, SpareCopy, Task, Volume
 from covey.model.specs import Mount
+from covey.model.standbys import StandbyStatus
 from covey.model.states import MountKind, VolumeState
+from covey.model.volume_marks import mark_of
 from manager.standbys.sets import data_fault
 from manager.store.lookup import find_service
 from tests.support.planners.backup_clusters import POSTGRES, backup_of, restore
@@ -265,6 +267,17 @@ async def test_a_service_gets_its_standby_and_the_backup_of_another_one_together
     cluster.lose("c")
     await cluster.command()
     assert cluster.serving() == ("b", "backup 1", "standby of more")
+
+
+async def test_the_list_has_a_standby_as_of_its_last_pass() -> None:
+    cluster = saved(mount("data"))
+    cluster.keep_standby("b", "data")
+    await cluster.command("db", "backup")
+    volume = cluster.location("c")
+    cluster.statuses = [StandbyStatus("data", "c", "b", equal_at_ns=cluster.now_ns(), mark=mark_of(volume))]
+    with pytest.raises(FailedPrecondition, match="has its data"):
+        await cluster.command()
+    assert (cluster.shown.copies[0].name, cluster.shown.copies[0].notes) == ("standby", ())
 
 
 async def test_a_backup_that_does_not_open_stops_nothing() -> None:
