@@ -38,6 +38,7 @@ ALLOWED = {
     "volume_files.py: directory": "does `delete` for its caller",
     "volume_files.py: f'{directory}/{name}'": "files of which the stage of a restore has a complete copy",
     "volume_files.py: old": "an unfinished copy",
+    "volume_files.py: path": "does `clear` for its caller: what a failed restore has written",
     "volume_files.py: stage": "does `tidy` for its caller",
     "volumes.py: filled": "an image's files, after they were copied into the volume",
     "volumes.py: fresh": "an unfinished copy of an image's files",

@@ -259,17 +259,17 @@ def test_a_dump_that_fills_the_disk_is_undone(tmp_path: Path) -> None:
         )
         dev.create("filler", ON_W1, "--mount=source=filler,target=/f", dev.tools)
         dev.until("the server", lambda: shell(dev, POSTGRES.health, "db"), 180)
-        rows = "SELECT n, repeat(md5(n::text), 30) AS text FROM generate_series(1, 150000) AS n"
+        rows = "SELECT n, repeat(md5(n::text), 30) AS text FROM generate_series(1, 200000) AS n"
         shell(dev, POSTGRES.asking(f"CREATE TABLE sales AS {rows}"), "db")
         dev.covey("backup", "run", "db", timeout_s=300)
         shell(dev, POSTGRES.asking("INSERT INTO sales VALUES (0)") + " && sync", "db")
         free_kib = int(shell(dev, "df -k /f", "filler").split()[-3])
-        shell(dev, f"fallocate -l {free_kib - 170_000}k /f/large", "filler")
+        shell(dev, f"fallocate -l {free_kib - 110_000}k /f/large", "filler")
         said = restore(dev, "db", "--from", "backup", code=1)
         assert "the node's disk is full" in said
         assert "db.1 runs on the files that it had" in said
         count = POSTGRES.asking("SELECT count(*) FROM sales")
-        dev.until("all rows", lambda: shell(dev, count, "db") == "150001", 180)
+        dev.until("all rows", lambda: shell(dev, count, "db") == "200001", 180)
 
 
 @pytest.mark.campaign
