@@ -136,8 +136,10 @@ def note_written(draft: Draft, plan: RestorePlan, written: WrittenVolume, now_ns
     for owner in (*heirs, *_owners(draft, plan, written.volume, volume)):
         records.bind(draft, owner, volume)
     for chosen in filter(None, (written.volume.chosen, plan.dump)):
-        if volume.id in chosen.series.source.lineages:
-            _continue_series(draft, chosen)
+        source, service = chosen.series.source, draft.get(Service, plan.service_id) or Service()
+        is_new = source.service == service.name and draft.get(BackupSeries, chosen.series.name) is None
+        if volume.id in source.lineages or is_new:
+            _continue_series(draft, plan, chosen)
     note_rewound(draft, volume)
     records.begin(draft, volume, replace(was.operation, undo=written.undo))
     if written.volume.name == plan.volumes[-1].name:
@@ -197,15 +199,14 @@ def _forked(view: View, plan: RestorePlan, restored: RestoredVolume, volume: Vol
     return records.forked(volume, was, replace(how, discards=discards))
 
 
-def _continue_series(draft: Draft, chosen: ChosenBackup) -> None:
+def _continue_series(draft: Draft, plan: RestorePlan, chosen: ChosenBackup) -> None:
     """Store what a restore has learnt of its series: the store may be older than its backups."""
     entry, cluster = chosen.series, get_cluster(draft)
     if not entry.backups or entry.name != series_name(cluster.id, entry.source):
         return
-    series, newest = (
-        draft.get(BackupSeries, entry.name) or BackupSeries(entry.name, source=entry.source),
-        entry.backups[-1],
-    )
+    dumped = tuple(each.name for each in plan.volumes if each.is_dumped and not entry.source.volume)
+    new, newest = BackupSeries(entry.name, source=entry.source, volumes=dumped), entry.backups[-1]
+    series = draft.get(BackupSeries, entry.name) or new
     if not series.good_id or is_later(newest, last_good(series)):
         series = replace(series, address=cluster.backups.address, is_partial=newest.partial)
         series = replace(series, good_id=newest.id, good_at_ns=newest.at_ns, good_marks=newest.marks)

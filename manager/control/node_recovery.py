@@ -25,7 +25,14 @@ from covey.model.states import AdviceKind, NodeRole, VolumeFault
 from covey.model.volume_history import VolumeHistory
 from covey.model.volumes import is_folder
 from covey.wording.advice import advice_command
-from covey.wording.ways_back import REPLACE_MEMBER, folder_dump_text, load_command, shard_text, ways_among
+from covey.wording.ways_back import (
+    REPLACE_MEMBER,
+    folder_dump_text,
+    gone_back_words,
+    load_command,
+    shard_text,
+    ways_among,
+)
 from manager.backups.restore_plan import NodeHasData, RestorePlan, plan_restore
 from manager.backups.restore_progress import foresee_restore
 from manager.backups.restore_target import NoEmptyNode, is_in_doubt, own_target
@@ -436,7 +443,10 @@ class _Planner:
         """Say how to bring back each of these volumes by hand; empty if none has another copy."""
         ways = dict[str, list[str]]()  # one command may bring back several
         for volume in volumes:
-            ways.setdefault(ways_among(self._known, self._others(volume)), []).append(volume.name)
+            way = ways_among(self._known, self._others(volume))
+            if not way and volume.fault is VolumeFault.GONE_BACK and is_up(self._draft, volume.home):
+                _, way = gone_back_words(self._known, volume)
+            ways.setdefault(way, []).append(volume.name)
         texts = (
             f"for volume {listed(some)}, {way}" if way else f"volume {listed(some)} has no copy"
             for way, some in ways.items()

@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from covey.derived.known_copies import KnownCopies, KnownCopy, down_at_ns
+from covey.derived.lost_data import backups_of
 from covey.derived.recovery_plan import RecoveryStep
 from covey.errors import FailedPrecondition
 from covey.model.backups import Backup, SeriesEntry, series_name
@@ -173,6 +174,24 @@ def test_a_recovered_cluster_names_the_dump_that_a_later_volume_got_under_anothe
     cluster.forget_backups_since([])
     (step,) = plan_recovery(cluster.tables, find_lost_node(cluster.tables, "c"), listed, ()).steps
     assert f"(covey restore renamed.1 --from {listed[1].name} --into db.1)" in step.skipped
+
+
+def test_a_recovered_cluster_remembers_the_dump_of_a_later_volume_that_it_has_restored(
+    cluster: StampingCluster,
+) -> None:
+    cluster.add("db", POSTGRES, backup_database="postgres")
+    cluster.save()
+    source = replace(cluster.series()[0].source, lineage="later")
+    backup = Backup("0000000f", 1, database="postgres", marks=(VolumeMark("later", 0, 99),))
+    later = SeriesEntry(series_name(get_cluster(cluster.tables).id, source), source, backups=(backup,))
+    cluster.listed = [later]
+    cluster.lose()
+    cluster.forget_backups_since([])
+    cluster.take(RecoveryStep("db", "1", backups=(later.name,), node_id="a"))
+    assert (
+        later.name
+        in backups_of(cluster.tables, [e for e in cluster.tables.all(Volume) if e.home == "a"]).series
+    )
 
 
 def test_a_recovered_cluster_restores_a_volume_that_its_state_calls_unwritten(

@@ -36,6 +36,8 @@ from manager.backups.planner import (
 )
 from manager.backups.restore_plan import plan_restore
 from manager.backups.runner.attempts import Attempts
+from manager.control.lost_nodes import find_lost_service
+from manager.control.node_recovery import plan_recovery
 from manager.group.bootstrap.content import restored_content
 from manager.store.draft import Draft
 from manager.store.tables import Tables
@@ -103,6 +105,19 @@ def test_a_disk_from_before_the_last_backup_is_not_saved(command: str) -> None:
     (attempt,) = cluster.begun(MINUTE_S)
     assert (cluster.location("c").fault, cluster.where(cluster.id)) == (VolumeFault.GONE_BACK, [])
     assert "has older files than before" in attempt.obstacle
+
+
+def test_a_recovery_without_a_backup_names_the_older_files_before_an_empty_start() -> None:
+    cluster = SavedCluster()
+    cluster.save()
+    image = cluster.disks["c"]["data"]
+    cluster.save()
+    cluster.write(lambda draft: record_removal(draft, cluster.series()[0].id, []))
+    cluster.disks["c"]["data"] = image
+    cluster.report_volumes("c")
+    cluster.run(8)
+    (step,) = plan_recovery(cluster.tables, find_lost_service(cluster.tables, "db"), [], ()).steps
+    assert "keep its present files (covey restore db --from c)" in step.skipped
 
 
 @pytest.mark.parametrize("command", ["", "dump"])
