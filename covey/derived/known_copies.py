@@ -448,11 +448,13 @@ class KnownCopies:
         return "" if may_return else homes.pop()
 
     def _entries_with(self, spare: SpareCopy, current: Sequence[Volume]) -> Iterator[SpareCopy]:
-        """Yield the entries of the other volumes of its slots that are in that trash, and of the same moment.
+        """Yield the entries of the other volumes of the advice's slot that are in that trash, and of the same moment.
 
         While this volume is lost, one that has been brought back to that node keeps its files, which may be newer.
         """
-        others = self._companions(current) if spare.files_ns else []
+        advised = [slot for each in current[:1] for slot in writing_slots(self.view, each)[:1]]
+        mounted = {each.id for slot in advised for each in volumes_of_slot(self.view, *slot)}
+        others = [each for each in self._companions(current) if spare.files_ns and each.id in mounted]
         if any(is_out_of_reach(self.view, each) for each in current):
             others = [each for each in others if each.home != spare.node_id or each.fault]
         for name in sorted({each.name for each in others}):

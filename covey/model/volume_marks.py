@@ -36,8 +36,8 @@ def snapshot_stamp(stamp: int) -> int:
     return (stamp // SNAPSHOT_STEP + 1) * SNAPSHOT_STEP
 
 
-def backup_stamp(stamp: int) -> int:
-    """Return the stamp of a backup. A full disk may have left its directory with that of an earlier snapshot."""
+def after_snapshot(stamp: int) -> int:
+    """Return the stamp of files that are no snapshot. A full disk may have left their directory with that of one."""
     return stamp if stamp % SNAPSHOT_STEP else stamp + 1
 
 
@@ -57,7 +57,8 @@ def retired_position(
     if mark is None or not mark.id:
         return None
     sent = mark.stamp - mark.stamp % SNAPSHOT_STEP if is_as_sent else 0
-    return replace(mark, stamp=min(filter(None, (sent, saved_stamp)), default=end_stamp(volume, mark)))
+    end = end_stamp(volume, mark)  # a node that is cut off raises no stamp for a task that it starts
+    return replace(mark, stamp=min(filter(None, (sent, saved_stamp)), default=end and after_snapshot(end)))
 
 
 def _id_of(directory: ReportedVolume) -> str:

@@ -40,7 +40,7 @@ from covey.model.specs import BackupPolicy
 from covey.model.states import NodeState, VolumeState
 from covey.model.updates.stable_revision import stable_revision
 from covey.model.volume_history import branch_of
-from covey.model.volume_marks import backup_stamp
+from covey.model.volume_marks import after_snapshot
 from covey.statemachine.backoff import doubled
 from manager.store.draft import Draft
 from manager.store.lookup import find_cluster, get_cluster
@@ -362,7 +362,9 @@ def record_saved_marks(draft: Draft, attempt: BackupAttempt, marks: Iterable[Vol
     among those. The volumes get them too: the next report may be lost, and an older disk be accepted.
     """
     item, stamps = attempt.item, {branch_of(each): each.stamp for each in marks if each.stamp < COUNTER_MAX}
-    saved = [replace(e, stamp=max(e.stamp, backup_stamp(stamps.get(branch_of(e), 0)))) for e in attempt.marks]
+    saved = [
+        replace(e, stamp=max(e.stamp, after_snapshot(stamps.get(branch_of(e), 0)))) for e in attempt.marks
+    ]
     for volume in filter(None, (draft.get(Volume, each.id) for each in item.volumes)):
         stamp = stamps.get(branch_of(volume), 0)
         if stamp > volume.stamp and volume.home == item.node_id:

@@ -95,8 +95,13 @@ def wanted_series(view: View, lost: LostNode, switches: Sequence[RecoverySwitch]
 
 def unknown_series(view: View, lost: LostNode, catalog: Iterable[SeriesEntry]) -> list[str]:
     """Name the series that a recovered cluster does not know, and that may have the data of the lost slots."""
-    slots = [each for each in lost_slots(view, lost) if any(map(is_in_doubt, each.volumes))]
-    return [each.name for each in _series_of(view, slots, [e for e in catalog if is_unknown(view, e)])]
+    unknown = [each for each in catalog if is_unknown(view, each)]
+    return [each.name for each in _series_of(view, doubted_slots(view, lost), unknown)]
+
+
+def doubted_slots(view: View, lost: LostNode) -> list[LostSlot]:
+    """List the lost slots of a recovered cluster that may have backups, although its state knows of none."""
+    return [each for each in lost_slots(view, lost) if any(map(is_in_doubt, each.volumes))]
 
 
 def _series_of(view: View, slots: Sequence[LostSlot], unknown: Sequence[SeriesEntry]) -> list[SeriesEntry]:

@@ -48,7 +48,13 @@ from manager.backups.restore_plan import NodeHasData, plan_restore
 from manager.backups.restore_warnings import left_out_warnings
 from manager.control.files.changes import check_unused, update_file
 from manager.control.lost_nodes import LostNode, find_lost_node, find_lost_service
-from manager.control.node_recovery import lost_switches, plan_recovery, unknown_series, wanted_series
+from manager.control.node_recovery import (
+    doubted_slots,
+    lost_switches,
+    plan_recovery,
+    unknown_series,
+    wanted_series,
+)
 from manager.control.paging import split_pages
 from manager.control.volumes.switch_plan import awaits_retirement
 from manager.control.volumes.switch_records import with_ids
@@ -326,7 +332,7 @@ class SeriesServer:
         yield pb.PlanRecoveryResponse(plan=to_message(plan, pb.RecoveryPlan))
 
     async def _lost_series(self, lost: LostNode, names: Sequence[str]) -> list[SeriesEntry]:
-        if not (names and get_cluster(self._store).backups.secret_id):
+        if not ((names or doubted_slots(self._store, lost)) and get_cluster(self._store).backups.secret_id):
             return []
         catalog = self.access.catalog()
         entries = await catalog.series()

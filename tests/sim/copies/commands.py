@@ -76,7 +76,7 @@ async def plan_recovery(
     )
     switches = node_recovery.lost_switches(view, lost, equal_at)
     names = node_recovery.wanted_series(view, lost, switches)
-    names += node_recovery.unknown_series(view, lost, world.destination.entries.values()) if names else ()
+    names += node_recovery.unknown_series(view, lost, world.destination.entries.values())
     listed = [world.destination.listed(each) for each in world.destination.names() if each in names]
     return node_recovery.plan_recovery(
         view, lost, with_losses(live_series(view), listed, names), replaced, switches

@@ -1,5 +1,7 @@
 """Copies with marks rank by their history, whatever the clocks say, and a recovery takes only the best."""
 
+from unittest.mock import AsyncMock, Mock
+
 import pytest
 from msgspec.structs import replace
 
@@ -11,8 +13,9 @@ from covey.model.backups import Backup, SeriesEntry, series_name
 from covey.model.objects import BackupSeries, BackupSource, Fork, Meta, Node, SpareCopy, Volume, VolumeMark
 from covey.model.states import NodeState, VolumeFault
 from covey.model.volume_history import VolumeHistory
-from covey.model.volume_marks import AS_RESTORED, mark_of
+from covey.model.volume_marks import AS_RESTORED, SNAPSHOT_STEP, mark_of, retired_position
 from manager.backups.planner import BackupAttempt, record_end, record_removal, record_success, stamp_attempt
+from manager.backups.runner.series_server import SeriesServer
 from manager.backups.stamps import next_marks
 from manager.control.lost_nodes import find_lost_node, find_lost_service
 from manager.control.node_recovery import lost_switches, plan_recovery
@@ -192,6 +195,27 @@ def test_a_recovered_cluster_remembers_the_dump_of_a_later_volume_that_it_has_re
         later.name
         in backups_of(cluster.tables, [e for e in cluster.tables.all(Volume) if e.home == "a"]).series
     )
+
+
+@pytest.mark.anyio
+async def test_a_recovered_cluster_asks_for_backups_although_its_state_knows_of_none(
+    cluster: StampingCluster,
+) -> None:
+    cluster.add("db", mount("data"))
+    cluster.save()
+    cluster.lose()
+    cluster.forget_backups_since([])
+    catalog = Mock(series=AsyncMock(return_value=cluster.listed), listed=AsyncMock(return_value=[]))
+    server = SeriesServer(cluster.tables, Mock(), Mock(), Mock(), Mock())
+    server.access = Mock(catalog=lambda: catalog)
+    await server._lost_series(find_lost_node(cluster.tables, "c"), [])
+    assert catalog.listed.call_args.args == ([cluster.listed[0].name],)
+
+
+def test_files_that_differ_from_their_snapshot_come_after_it_although_no_stamp_was_raised() -> None:
+    volume, mark = Volume("v"), VolumeMark("v", 0, SNAPSHOT_STEP)
+    assert retired_position(volume, mark, is_as_sent=True) == mark
+    assert retired_position(volume, mark, is_as_sent=False).stamp > mark.stamp
 
 
 def test_a_recovered_cluster_restores_a_volume_that_its_state_calls_unwritten(

@@ -196,6 +196,17 @@ def test_advice_restores_the_volumes_of_a_task_together_or_one_after_the_other(
     assert cluster.where(id) == [two.node_id]
 
 
+def test_advice_names_no_entry_of_a_volume_that_its_service_does_not_mount(cluster: TrashCluster) -> None:
+    ids = [cluster.add("app", "", mount("one")), cluster.add("pair", "", mount("one"), mount("two"))]
+    cluster.keep(12)
+    for id in ids:
+        cluster.set_standby(id, 0)
+    cluster.keep(4)
+    cluster.turn("c", NodeState.DOWN)
+    one, _ = sorted(cluster.tables.all(SpareCopy), key=lambda each: each.name)
+    assert f"(covey restore app --from {one.entry_id})" in cluster.waiting(ids[0])[0].status.err
+
+
 def test_all_advice_names_a_copy_in_the_trash(cluster: TrashCluster) -> None:
     cluster.set_standby(cluster.id, 0)
     cluster.keep(4)
