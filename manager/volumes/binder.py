@@ -125,9 +125,11 @@ class Binder:
                 records.remove(draft, left)
         if not has_data:
             return
+        # A binding names one volume as missed. The copies of an earlier one get problems of their own from now on,
+        # unless no node has ever reported the later one.
+        missed = {each.replaced_id for each in bindings if left.state is not NEW}
+        earlier = next((e.replaced_id for e in bindings if e.replaced_id and left.state is NEW), "")
         if not (new.forks or is_folder(new.name)):
-            # A binding names one volume as missed. The copies of an earlier one get problems of their own from now on.
-            missed = {each.replaced_id for each in bindings}
             forks = tuple(replace(e, is_empty=False) if e.left.id in missed else e for e in left.forks)
             now = draft.get(Volume, new.id) or new
             records.amend(draft, records.forked(now, replace(left, forks=forks), Fork(is_empty=True)))
@@ -136,7 +138,7 @@ class Binder:
         self._left = replace(self._left, is_lost=new.home == left.home, is_new_member=is_new_member)
         if not is_new_member:
             for each in filter(None, (draft.get(Binding, each.id) for each in bindings)):
-                draft.put(replace(each, replaced_id=left.id))
+                draft.put(replace(each, replaced_id=earlier or left.id))
             note_rewound(draft, new)
 
     def _is_new_member(self, task: Task, want: Want) -> bool:

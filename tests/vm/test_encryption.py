@@ -29,7 +29,7 @@ def test_an_encrypted_network_between_two_nodes(vm: Vm) -> None:
 
 
 def test_its_share_of_plain_vxlan(vm: Vm) -> None:
-    """Prints the figures that docs/how-to/make-networks.md states."""
+    """Prints the throughput of both, which is that of an emulated machine."""
     bench = "tests/bench/test_network_speed.py -k encrypted"
     figures = vm.run(f".venv/bin/python -m pytest -sq --timeout 3600 {bench}")
     print(figures)

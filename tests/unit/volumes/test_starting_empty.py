@@ -1,11 +1,12 @@
 """`covey service start --empty`: only what waits for its data, or would wait, starts without it."""
 
 import pytest
+from msgspec.structs import replace
 
 from covey.derived.waits import why_waiting
 from covey.errors import FailedPrecondition
 from covey.model.data_reports import left_data
-from covey.model.objects import MissingData
+from covey.model.objects import MissingData, Volume
 from covey.model.specs import Mount
 from covey.model.states import AdviceKind, Availability, DataState, MountKind, NodeState, VolumeState
 from manager.control.services.changes import stop_service
@@ -39,6 +40,23 @@ def test_a_task_whose_node_cannot_take_it_starts_empty(obstacle: str, stopped: s
     assert left_data(task) == MissingData("data", "c", "c", DataState.EMPTY)
     left = cluster.location("c")
     assert (left.state, cluster.binding().replaced_id) == (VolumeState.OLD, left.id)
+
+
+def test_the_data_is_still_missed_if_the_node_of_an_empty_start_fails_before_it_reports() -> None:
+    cluster = DataCluster()
+    id, first = cluster.deploy_on_c(), cluster.location("c")
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.run(2)
+    cluster.write(lambda draft: start_empty(draft, id))
+    cluster.run(2)
+    second = cluster.tables.get(Volume, cluster.binding().volume_id)
+    cluster.write(lambda draft: draft.put(replace(second, state=VolumeState.NEW, is_written=True)))
+    cluster.set_node(second.home, NodeState.DOWN)
+    cluster.run(2)
+    cluster.write(lambda draft: start_empty(draft, id))
+    cluster.run(2)
+    assert cluster.binding().volume_id not in (first.id, second.id)
+    assert cluster.binding().replaced_id == first.id
 
 
 def test_one_slot_can_be_chosen() -> None:
