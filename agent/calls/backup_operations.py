@@ -174,7 +174,9 @@ class BackupOperations:
 
     async def _blame_full_disk(self, said: str) -> None:
         """Fail the whole of a load that has had errors if the disk is almost full: the dump is not to blame."""
-        if self._node.state is not None and await asyncio.to_thread(shortage, self._node.state / "volumes"):
+        if self._node.state is None:
+            return
+        if await asyncio.to_thread(shortage, self._node.state / "volumes"):
             raise FailedPrecondition(
                 "the dump was not loaded, and the node's disk is full; it needs room for the loaded data beside the "
                 f"replaced files, so free some space, or enlarge it\n{said}"
