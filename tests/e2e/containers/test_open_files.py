@@ -60,6 +60,7 @@ def test_commands_leave_no_file_open(dev: DevCluster, tmp_path: Path) -> None:
     dev.until("its port", lambda: ":7777" in dev.covey("exec", "box", "netstat", "-ltn"))
     task = dev.running("box")[0].id
     dev.covey("stats", "--since=1m")  # an agent opens the file of its history when it first needs it
+    docker(dev.paths.docker_socket("w1"), "logs", "--tail=1", task)  # a gateway keeps one connection to it
     before = counted(dev)
     assert {module for module, _ in before} == {module for _, module in PROCESSES}
 
