@@ -114,7 +114,7 @@ def served() -> Iterator[tuple[Node, Path]]:
         node = Node(Path(folder))
         with node:
             for image in OF_CLUSTER:
-                node.change(lambda draft, image=image: draft.put(image))  # type: ignore[misc]
+                node.change(lambda draft, image=image: draft.put(image))
             node.start_agent()
             try:
                 with gateway(node) as (api, _):
