@@ -101,6 +101,10 @@ class Forwarding:
         self._on_read()
         if not caller.stale:
             await self._store.barrier()
+            if find_cluster(self._store) is None:
+                # A leader serves once it has written the content of its new cluster.
+                async with self._leader.channel(caller, self._deadline()):
+                    pass
         if find_cluster(self._store) is None:
             raise Unavailable(
                 "this manager has not received the cluster's state yet; ask another one, or try again in a moment"

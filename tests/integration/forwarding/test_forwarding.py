@@ -455,6 +455,29 @@ def test_a_manager_without_state_refuses_reads() -> None:
     asyncio.run(run())
 
 
+def test_a_read_waits_until_the_leader_of_a_new_cluster_has_written_it() -> None:
+    async def run() -> None:
+        store, asked = await Store.start(FakeLog()), asyncio.Event()
+
+        def is_serving() -> bool:
+            asked.set()
+            return store.get(Cluster, "c") is not None
+
+        async def get(request: Any, caller: Caller) -> str:
+            return "the answer"
+
+        leader = LeaderConnection(store, is_serving, lambda: AUTHORITY.node(NodeRole.MANAGER))
+        (binding,) = Forwarding(store, leader, lambda: -1).wrap([bind(ControlService.get_cluster, get)])
+        async with asyncio.timeout(60), asyncio.TaskGroup() as group:
+            read = group.create_task(binding.handler(control_pb2.GetClusterRequest(), ROOT))
+            await asked.wait()
+            await store.update(lambda draft: draft.put(Cluster("c")))
+        assert read.result() == "the answer"
+        await store.close()
+
+    asyncio.run(run())
+
+
 def test_the_rate_limit_applies_before_forwarding() -> None:
     async def scenario(here: Managers) -> None:
         leader, follower = here.managers
