@@ -71,7 +71,7 @@ class RequestReader:
 
 
 def _is_asked(request: RouteRequest, asked: ReadRouteLog) -> bool:
-    if request.at_ns < asked.since_ns:
+    if request.at_ns // 1_000_000 < asked.since_ns // 1_000_000:  # HAProxy records whole milliseconds
         return False
     if asked.errors and not request.cause and request.status < 500:
         return False  # it was only sent to a second task, because the first did not accept the connection

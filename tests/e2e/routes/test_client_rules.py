@@ -2,6 +2,7 @@
 
 import json
 import time
+from collections import Counter
 from pathlib import Path
 from typing import Any
 
@@ -46,11 +47,11 @@ def test_a_client_is_limited_and_denied_and_the_history_has_its_requests(dev: De
     dev.create("limited", "--route", SHOP, "--route-rate-limit", "/login=1/h", f"{dev.web}:1")
     dev.until("the site", lambda: statuses(dev) == {200})
     tasks = dev.running("limited")
-    assert 429 not in statuses(dev, "/login"), "each node counts alone"
     since = str(time.time())
+    assert 429 not in statuses(dev, "/login"), "each node counts alone"
     assert statuses(dev, "/login") == {429}
     logged = dev.covey("route", "logs", "--no-follow", "--since", since).splitlines()
-    assert ["exceeded the rate limit" in each for each in logged] == [True] * len(dev.config.nodes)
+    assert Counter("exceeded the rate limit" in each for each in logged) == {False: 3, True: 3}
     dev.covey("service", "update", "--detach", "--route-deny", address_of(OUTSIDE), "limited")
     dev.until("the refusal", lambda: statuses(dev) == {403})
     dev.covey("service", "update", "--detach", "--route-deny-rm", address_of(OUTSIDE), "limited")

@@ -220,6 +220,8 @@ def test_the_times_of_answers_are_summed_up_and_the_log_can_begin_at_a_time(bed:
     since = ReadRouteLog(tail=9, since_ns=began_ns + 200_000_000)
     log = wait_until("the line", lambda: (found := logged(bed, since)).requests and found)
     assert ([each.path for each in log.requests], log.kept_since_ns) == (["/"], 0)
+    within_its_millisecond = ReadRouteLog(tail=9, since_ns=log.requests[0].at_ns + 999_999)
+    assert logged(bed, within_its_millisecond).requests == log.requests
     with closing(bed.client.connect(SITE)) as kept:
         for _ in range(limits.proxy_log_bytes // 800):
             ask(kept, "/" + "x" * 800)
