@@ -1,5 +1,6 @@
 """The dry run of a change of a node, such as a drain: what would become of the tasks of each service."""
 
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
@@ -30,12 +31,15 @@ from .simulation import Simulation
 
 def after_moves(moves: Sequence[PlannedMove], change: Callable[[Draft], Node]) -> Callable[[Draft], Node]:
     """Return a change of a node that first writes what moves of volumes will have changed."""
+    by_way = defaultdict[tuple[str, str, bool], list[str]](list)  # each planning reads all services
+    for move in moves:
+        by_way[move.from_node_id, move.to_node_id, move.leaves_node] += move.volumes
 
     def write(draft: Draft) -> Node:
-        for move in moves:
+        for (source_id, target_id, leaves_node), volumes in by_way.items():
             # Planned again, so that what has changed meanwhile is refused as the move itself would be.
-            for planned in plan_moves(draft, move.volumes, move.to_node_id, move.from_node_id):
-                foresee_move(draft, replace(planned, id="planned", leaves_node=move.leaves_node))
+            for planned in plan_moves(draft, volumes, target_id, source_id):
+                foresee_move(draft, replace(planned, id="planned", leaves_node=leaves_node))
         return change(draft)
 
     return write

@@ -1,5 +1,6 @@
 """Plans moves of volumes: which go together and where, or why they cannot. Nothing is written."""
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
@@ -200,6 +201,10 @@ def no_such_volume(view: View, name: str, node_id: str) -> NotFound:
 def find_bundles(view: View, sources: Sequence[Volume], slots: Sequence[BoundSlot]) -> list[VolumeBundle]:
     """Group volumes that must move together: the transitive closure of "a slot mounts both" on the source's node."""
     bundles, seen = list[VolumeBundle](), set[str]()
+    followers = defaultdict[str, list[BoundSlot]](list)
+    for slot in slots:
+        for volume in slot.volumes:
+            followers[volume.id].append(slot)
     for first in sources:
         found, users = list[Volume](), dict[str, BoundSlot]()
         todo = [first]
@@ -209,7 +214,7 @@ def find_bundles(view: View, sources: Sequence[Volume], slots: Sequence[BoundSlo
                 continue
             seen.add(source.id)
             found.append(source)
-            following = [slot for slot in slots if slot.follows(source)]
+            following = followers[source.id]
             users |= {slot.name: slot for slot in following}
             needed = [*_of_removed_services(view, source), *(e for slot in following for e in slot.volumes)]
             todo += [each for each in needed if each.home == source.home and _is_movable(each)]

@@ -11,8 +11,8 @@ from covey.client.plan_digests import plan_digest
 from covey.client.views import NodePlan, PlanAction
 from covey.errors import Conflict
 from covey.model.objects import Node
-from covey.model.specs import ContainerSpec, Placement, ServiceMode, ServiceSpec, TaskSpec
-from covey.model.states import Availability, ServiceModeKind, TaskState
+from covey.model.specs import ContainerSpec, Mount, Placement, ServiceMode, ServiceSpec, TaskSpec
+from covey.model.states import Availability, MountKind, ServiceModeKind, TaskState
 from covey.model.volume_moves import PlannedMove
 from covey.wire.codec import from_message
 from covey.wording.plan import node_plan_lines, node_plan_warnings
@@ -20,6 +20,7 @@ from manager.control.dryrun.node_plan import after_moves, plan_node_update
 from manager.control.nodes import update_node
 from manager.control.volumes.move_plan import plan_drain
 from manager.store.tables import Tables
+from tests.support.planners.counted_lines import counted_lines
 from tests.support.planners.data_cluster import DataCluster
 from tests.support.planners.moving_cluster import MovingCluster
 from tests.support.planners.planner_cluster import PlannerCluster
@@ -149,3 +150,17 @@ def test_with_moves_of_volumes_tasks_follow_their_data_and_no_harm_is_foreseen()
     assert cluster.where(db) == ["c"]
     cluster.complete(cluster.begin_planned(move))
     assert cluster.where(db) == [move.to_node_id]
+
+
+def test_the_plan_of_ten_times_as_many_moves_is_little_more_than_ten_times_the_work() -> None:
+    def lines(services: int) -> int:
+        cluster = MovingCluster()
+        for number in range(services):
+            cluster.deploy_on_c(f"db{number}", "", *[Mount(MountKind.VOLUME, f"data{number}", "/data")])
+        with counted_lines() as count:
+            moves = plan_drain(cluster.tables, "c", {})
+            plan_of(cluster, "c", Availability.DRAIN, moves=moves)
+        assert len(moves) == services
+        return count.lines
+
+    assert lines(30) < 15 * lines(3)
