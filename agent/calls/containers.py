@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator, Coroutine, Iterable, Mapping, Sequen
 from contextlib import aclosing
 from typing import Any
 
-from agent.logs.log_reader import log_records, read_runs
+from agent.logs.log_reader import read_runs, with_records
 from agent.runtime.runtime import ContainerFacts, ContainerState, Exit, ObservedContainer
 from agent.session.messages import LogSelection
 from agent.tasks.events import PauseChanged, StopPlanned
@@ -315,8 +315,8 @@ class ContainerOperations:
             async for batch in batches:
                 part = [each for each in batch if not until_ns or each[0].at_ns <= until_ns]
                 if part:
-                    records = log_records(part, self._node.tasks.node.node_id)
-                    yield NodeCallResponse(log_lines=LogLines(records=records))
+                    lines = with_records(LogLines(), part, self._node.tasks.node.node_id)
+                    yield NodeCallResponse(log_lines=lines)
                 if len(part) < len(batch):
                     return
 

@@ -1,13 +1,16 @@
 """The lines of a container's log: parses them, joins the parts of long ones, and selects those that a reader wants."""
 
+import re
 from collections.abc import Iterator
 from datetime import datetime
+from functools import lru_cache
 from typing import NamedTuple
 
 from agent.session.messages import LogSelection
 from covey import limits
 
-_FRACTION_DIGITS = 9
+# An RFC 3339 time with nanoseconds, which are more digits than datetime has; the stream; and the tag.
+_LINE = re.compile(rb"([\d:T-]{19})(?:\.(\d{0,9})\d*)?(Z|[+-]\d\d:\d\d) std(out|err) (P)?[^ ]* ?")
 
 
 class OutputLine(NamedTuple):
@@ -35,14 +38,13 @@ class FileLine(NamedTuple):
 
 def parse(line: bytes) -> FileLine | None:
     """Read `TIMESTAMP STREAM TAG TEXT`. None if it is something else, such as a line that a full disk cut off."""
-    parts = line.split(b" ", 3)
-    if len(parts) < 3 or parts[1] not in (b"stdout", b"stderr"):
+    if (found := _LINE.match(line)) is None:
         return None
-    at_ns = _time_ns(parts[0].decode("ascii", "replace"))
-    if at_ns is None:
+    second, fraction, zone, stream, tag = found.groups(b"")
+    if (whole_ns := _second_ns(second + zone)) is None:
         return None
-    data = parts[3] if len(parts) == 4 else b""
-    return FileLine(at_ns, parts[1] == b"stderr", not parts[2].startswith(b"P"), data)
+    at_ns = whole_ns + int(fraction.ljust(9, b"0"))
+    return FileLine(at_ns, stream == b"err", not tag, line[found.end() :])
 
 
 def are_before(text: bytes, since_ns: int) -> bool:
@@ -58,17 +60,12 @@ def are_before(text: bytes, since_ns: int) -> bool:
     return line is not None and line.at_ns + 10**9 <= since_ns and text.count(zone + b" std") == len(lines)
 
 
-def _time_ns(text: str) -> int | None:
-    """Read an RFC 3339 time with nanoseconds, which are more digits than datetime has."""
-    head, dot, rest = text.partition(".")
-    digits = rest[: len(rest) - len(rest.lstrip("0123456789"))] if dot else ""
+@lru_cache(maxsize=1)  # most lines have the second of the one before
+def _second_ns(text: bytes) -> int | None:
     try:
-        whole = datetime.fromisoformat(head + rest[len(digits) :] if dot else head)
+        return int(datetime.fromisoformat(text.decode()).timestamp()) * 10**9
     except ValueError:
         return None
-    if whole.tzinfo is None:
-        return None
-    return int(whole.timestamp()) * 10**9 + int(digits[:_FRACTION_DIGITS].ljust(_FRACTION_DIGITS, "0") or 0)
 
 
 class LineJoiner:

@@ -15,7 +15,7 @@ from covey.v1.logs_pb2 import PublishLogsRequest
 from covey.wire.channel import Channel
 from covey.wire.services import LogBrokerService
 
-from .log_reader import log_records, open_logs, read_files
+from .log_reader import open_logs, read_files, with_records
 
 log = logging.getLogger(__name__)
 
@@ -91,7 +91,7 @@ class LogPublisher:
             ) as batches:
                 async for batch in batches:
                     if batch:
-                        yield PublishLogsRequest(records=log_records(batch, self._node_id))
+                        yield with_records(PublishLogsRequest(), batch, self._node_id)
                     else:  # before new lines: the manager delays lines of other nodes no longer than needed
                         yield PublishLogsRequest(cursors={id: each.cursor for id, each in files.items()})
 

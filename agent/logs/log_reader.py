@@ -17,17 +17,19 @@ from agent.session.messages import LogSelection
 from covey import limits
 from covey.io.own_thread import run_to_end
 from covey.io.thread_lanes import Lane, in_lane
-from covey.v1.logs_pb2 import LogRecord, LogStream
+from covey.v1.containers_pb2 import LogLines
+from covey.v1.logs_pb2 import LOG_STREAM_STDERR, LOG_STREAM_STDOUT, PublishLogsRequest
 
 from .lines import OutputLine
 from .log_files import PAUSE, LogFiles
 
-CONTAINER_LOG_BATCH_RECORDS = 256
+CONTAINER_LOG_BATCH_RECORDS = 1024
 CONTAINER_LOG_FOLLOW_MS = 200
 
 _READERS = Lane("log-reader", 1)  # parsing holds the GIL, so more threads would only slow down the event loop
 
 T = TypeVar("T")
+M = TypeVar("M", PublishLogsRequest, LogLines)
 TaggedLine = tuple[OutputLine, str]
 """A line, and the id of its task."""
 
@@ -115,20 +117,20 @@ async def read_files(
         waited = True
 
 
-def log_records(batch: Sequence[TaggedLine], node_id: str) -> list[LogRecord]:
-    """Translate lines for a message."""
-    return [
-        LogRecord(
+def with_records(message: M, batch: Sequence[TaggedLine], node_id: str) -> M:
+    """Add lines to a message, and return it. Records that are made outside it would be copied."""
+    add = message.records.add
+    for (at_ns, stderr, data, is_partial, cursor), task_id in batch:
+        add(
             task_id=task_id,
             node_id=node_id,
-            at_ns=line.at_ns,
-            stream=LogStream.LOG_STREAM_STDERR if line.stderr else LogStream.LOG_STREAM_STDOUT,
-            data=line.data,
-            partial=line.partial,
-            cursor=line.cursor,
+            at_ns=at_ns,
+            stream=LOG_STREAM_STDERR if stderr else LOG_STREAM_STDOUT,
+            data=data,
+            partial=is_partial,
+            cursor=cursor,
         )
-        for line, task_id in batch
-    ]
+    return message
 
 
 def _merged(files: dict[str, LogFiles]) -> Iterator[TaggedLine]:

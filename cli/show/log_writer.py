@@ -23,14 +23,16 @@ class LogWriter:
         The output of containers is not always text, so the bytes are written unchanged.
         """
         file, source = line.stderr and not self._same_file, (line.task_id, line.stderr)
-        if self._unfinished.get(file) != source:
+        if self._unfinished.get(file) == source:
+            del self._unfinished[file]
+            begin = b""
+        elif file in self._unfinished:
             self._end(file)
-            self._files[line.stderr].write(begin)
-        self._unfinished[file] = source
-        self._files[line.stderr].write(line.data)
-        if not line.partial:
-            self._end(file)
-        self._files[line.stderr].flush()
+        if line.partial:
+            self._unfinished[file] = source
+        output = self._files[line.stderr]
+        output.write(begin + line.data + (b"" if line.partial else b"\n"))
+        output.flush()
 
     def end_lines(self) -> None:
         """End the lines whose end is missing."""
@@ -38,8 +40,6 @@ class LogWriter:
             self._end(file)
 
     def _end(self, file: bool) -> None:
-        source = self._unfinished.pop(file, None)
-        if source is not None:
-            output = self._files[source[1]]
-            output.write(b"\n")
-            output.flush()
+        output = self._files[self._unfinished.pop(file)[1]]
+        output.write(b"\n")
+        output.flush()

@@ -156,6 +156,7 @@ class SourceNames:
         self._tasks: dict[str, Task] = {}
         self._services: Mapping[str, ServiceName] = {}
         self._nodes: dict[str, str] = {}
+        self._names: dict[str, str] = {}
         self.width = 0
 
     @classmethod
@@ -169,6 +170,11 @@ class SourceNames:
 
     async def name(self, task_id: str, node_id: str) -> str:
         """Return the name of the source of a log line."""
+        if task_id not in self._names:
+            self._names[task_id] = await self._find_name(task_id, node_id)
+        return self._names[task_id]
+
+    async def _find_name(self, task_id: str, node_id: str) -> str:
         if task_id not in self._tasks:
             await self._ask()
         task = self._tasks.get(task_id)
