@@ -150,9 +150,11 @@ class CheckedVolumes(CopyingVolumes):
         await self._resume(*volume_names(container.mounts))
         return await self._change(partial(self._records.use, container, admit))
 
-    async def find_unwritten(self, names: Collection[str]) -> Collection[str]:
+    async def find_unwritten(self, names: Collection[str], host: HostMounts) -> Collection[str]:
         """See `NodeVolumes.find_unwritten`. Unlike a change, it can be cancelled while the disk hangs."""
-        found = await asyncio.to_thread(lambda: list(filter(self._records.is_unwritten, names)))
+        found = await asyncio.to_thread(
+            lambda: [name for name in names if self._records.is_unwritten(name, host)]
+        )
         if len(found) < len(names):
             self.changed.set()
         return found

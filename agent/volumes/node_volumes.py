@@ -19,6 +19,7 @@ from google.protobuf.message import Message
 from msgspec import Struct
 
 from covey.errors import AlreadyExists, NotFound
+from covey.io.host_mounts import HostMounts
 from covey.model.assignments import VolumeReport
 from covey.model.objects import VolumeMark
 from covey.model.specs import Mount
@@ -155,7 +156,7 @@ class NodeVolumes(Protocol):
         """
         ...
 
-    async def find_unwritten(self, names: Collection[str]) -> Collection[str]:
+    async def find_unwritten(self, names: Collection[str], host: HostMounts) -> Collection[str]:
         """Select the volumes to which nothing was written since their first writer got them."""
         ...
 

@@ -217,11 +217,11 @@ class VolumeRecords:
             if (volume := self.read(name)) is not None and not volume.restoring and volume.saved != files_now:
                 self._try_writing(volume, replace(volume, saved=files_now, saved_stamp=stamp))
 
-    def is_unwritten(self, name: str) -> bool:
+    def is_unwritten(self, name: str, host: HostMounts) -> bool:
         """Tell whether a volume that a container can write to has only the files that it had before."""
         with self._lock:
-            volume = self.read(name)
-            return volume is not None and self._is_untouched(volume, mounted_types())
+            volume = self.read(name, host)
+            return volume is not None and self._is_untouched(volume, host.types)
 
     def _is_untouched(self, volume: VolumeRecord, types: Mapping[str, str]) -> bool:
         data = self._volumes.named(volume.name)

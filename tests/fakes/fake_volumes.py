@@ -22,6 +22,7 @@ from agent.volumes.node_volumes import (
 )
 from agent.volumes.told_volumes import ToldVolumes
 from covey.errors import AlreadyExists, Conflict, NotFound
+from covey.io.host_mounts import HostMounts
 from covey.model.assignments import ReportedVolume, VolumeReport
 from covey.model.objects import VolumeMark
 from covey.model.volume_marks import compared, mark_above, mark_of, next_mark
@@ -115,7 +116,7 @@ class FakeVolumes:
         """Remember them."""
         self.writers.append({*names})
 
-    async def find_unwritten(self, names: Collection[str]) -> Collection[str]:
+    async def find_unwritten(self, names: Collection[str], host: HostMounts) -> Collection[str]:
         """Select those in `unwritten`."""
         return self.unwritten.intersection(names)
 

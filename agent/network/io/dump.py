@@ -61,10 +61,15 @@ def interfaces(channel: NetlinkChannel) -> tuple[dict[int, str], frozenset[str]]
 @decoding()
 def link_entries(channel: NetlinkChannel) -> list[tuple[tuple[int, ...], dict[int, bytes]]]:
     """Every link of the namespace as the kernel lists it: the fields of `IFINFO`, and its attributes."""
-    return [
-        (rt.IFINFO.unpack_from(body), attributes(body[rt.IFINFO.size :]))
-        for _, body in channel.dump(NetlinkMessage(rt.RTM_GETLINK, 0, rt.IFINFO.pack(0, 0, 0, 0, 0)))
-    ]
+    return [_as_entry(body) for _, body in channel.dump(_link_request(0))]
+
+
+def _link_request(index: int) -> NetlinkMessage:
+    return NetlinkMessage(rt.RTM_GETLINK, 0, rt.IFINFO.pack(0, 0, index, 0, 0))
+
+
+def _as_entry(body: bytes) -> tuple[tuple[int, ...], dict[int, bytes]]:
+    return rt.IFINFO.unpack_from(body), attributes(body[rt.IFINFO.size :])
 
 
 _NO_NAMES: Mapping[int, str] = {}
@@ -158,7 +163,12 @@ def _link_entry(channel: NetlinkChannel, address: str) -> tuple[tuple[int, ...],
         for _, body in channel.dump(request)
         if attributes(body[rt.IFADDR.size :]).get(rt.IFA_LOCAL) == wanted
     }
-    return next((each for each in link_entries(channel) if each[0][2] in holders), None)
+    try:
+        return _as_entry(channel.ask(_link_request(min(holders)))) if holders else None
+    except OSError as error:
+        if error.errno == errno.ENODEV:  # it has just been removed
+            return None
+        raise
 
 
 @decoding()

@@ -19,7 +19,7 @@ from agent.volumes.io.change_times import is_unchanged
 from agent.volumes.node_volumes import NodeVolumes
 from covey import limits
 from covey.errors import CoveyError
-from covey.io.host_mounts import mounted_types
+from covey.io.host_mounts import HostMounts
 from covey.io.waiting import aligned_s
 from covey.model.objects import Volume
 from covey.model.states import TaskState
@@ -46,9 +46,10 @@ class WriteWatcher:
             if time.monotonic() - stamped_s > limits.volume_stamp_period_s - limits.write_scan_period_s / 2:
                 stamped_s = time.monotonic()
                 self._note_writers(running)
+            host = HostMounts()  # once for all: each task adds to the mounts
             for record in running:
                 if listed := record.unwritten_targets:
-                    found = await self.scan(record.task.id, listed)
+                    found = await self._scan(record.task.id, host, listed)
                     if found != listed:
                         post(WritesScanned(record.task.id, found))
 
@@ -61,8 +62,13 @@ class WriteWatcher:
             self._note_writers([record])
         return await self.scan(task_id)
 
-    async def scan(self, task_id: str, among: Collection[str] | None = None) -> tuple[str, ...]:
+    async def scan(self, task_id: str) -> tuple[str, ...]:
         """Return the targets of a task's writable mounts to which nothing is written. What is not known is left out."""
+        return await self._scan(task_id, HostMounts())
+
+    async def _scan(
+        self, task_id: str, host: HostMounts, among: Collection[str] | None = None
+    ) -> tuple[str, ...]:
         record, told = self._tasks.records.get(task_id), self._tasks.assignments.told
         if record is None or record.volumes is None:
             return ()
@@ -73,13 +79,15 @@ class WriteWatcher:
                 by_target[target] = volume
         try:
             async with asyncio.timeout(limits.write_scan_wait_s):
-                unwritten = await self._find_unwritten(by_target.values(), record.timeline.begun_at_ns)
+                unwritten = await self._find_unwritten(by_target.values(), record.timeline.begun_at_ns, host)
         except (CoveyError, OSError) as error:
             _log.info("task %s: its mounts count as written, as they cannot be scanned: %r", task_id, error)
             return ()
         return tuple(target for target, volume in by_target.items() if volume.name in unwritten)
 
-    async def _find_unwritten(self, volumes: Collection[Volume], received_ns: int) -> set[str]:
+    async def _find_unwritten(
+        self, volumes: Collection[Volume], received_ns: int, host: HostMounts
+    ) -> set[str]:
         """A folder's record has a manager's time. The task's own counts too, in case this node's clock is behind."""
         names = [each.name for each in volumes if not is_folder(each.name)]
         folders = {
@@ -87,18 +95,18 @@ class WriteWatcher:
             for each in volumes
             if is_folder(each.name)
         }
-        found = {*await self._volumes.find_unwritten(names)} if names else set[str]()
-        return found | await _unchanged_folders(folders) if folders else found
+        found = {*await self._volumes.find_unwritten(names, host)} if names else set[str]()
+        return found | await _unchanged_folders(folders, host) if folders else found
 
 
-async def _unchanged_folders(since_ns: Mapping[str, int]) -> set[str]:
+async def _unchanged_folders(since_ns: Mapping[str, int], host: HostMounts) -> set[str]:
     """A disk may hang, so this uses a thread that neither blocks the shared pool nor delays the agent's exit."""
     result = Future[set[str]]()
     result.set_running_or_notify_cancel()
 
     def scan() -> None:
         try:
-            types = mounted_types()
+            types = host.types
             result.set_result({path for path, at_ns in since_ns.items() if is_unchanged(path, at_ns, types)})
         except Exception as error:  # noqa: BLE001  raised again in the caller
             result.set_exception(error)

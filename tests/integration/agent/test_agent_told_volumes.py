@@ -2,6 +2,7 @@
 
 import threading
 import time
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ from covey.model.assignments import Assignments
 from covey.model.objects import MountInspection, Task, Volume
 from covey.model.specs import Mount
 from covey.model.states import MountKind, TaskState, VolumeState
+from tests.fakes.fake_volumes import FakeVolumes
 from tests.support.agents.agent_node import Node, play, registered
 from tests.support.agents.fake_manager import FakeManager
 from tests.support.agents.node_calls import TABLE
@@ -24,9 +26,11 @@ DATA = Volume("one", name="data")
 TASK = replace(task("t1"), volume_ids=("one",))
 
 
-def assigned(*volumes: Volume, assignee: Task = TASK, mounts: tuple[Mount, ...] = ()) -> Assignments:
+def assigned(
+    *volumes: Volume, assignees: tuple[Task, ...] = (TASK,), mounts: tuple[Mount, ...] = ()
+) -> Assignments:
     message = full(
-        assignee, revisions=(revision(mounts=(Mount(MountKind.VOLUME, "data", "/data"), *mounts)),)
+        *assignees, revisions=(revision(mounts=(Mount(MountKind.VOLUME, "data", "/data"), *mounts)),)
     )
     return replace(message, changed=replace(message.changed, volumes=volumes), has_volumes=True)
 
@@ -131,4 +135,23 @@ def test_stamps_are_raised_while_a_task_can_write_and_when_it_ends(
             assert writers == [{"data"}]
 
     monkeypatch.setattr(limits, "volume_stamp_period_s", 0.02)
+    play(tmp_path, story)
+
+
+def test_the_scans_of_all_tasks_share_one_reading_of_the_mounts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    scans = Counter[object]()
+
+    async def find_unwritten(_: object, names: list[str], host: object) -> list[str]:
+        scans[host] += 1
+        return names
+
+    async def story(node: Node, manager: FakeManager) -> None:
+        async with node.agent():
+            await registered(manager)
+            manager.say(assigned(DATA, assignees=(TASK, replace(TASK, id="t2", slot=2))), TABLE)
+            await until(lambda: 2 in scans.values())
+
+    monkeypatch.setattr(FakeVolumes, "find_unwritten", find_unwritten)
     play(tmp_path, story)

@@ -14,6 +14,7 @@ from agent.volumes.volume_errors import VolumeAwaited, VolumeLost
 from agent.volumes.volume_records import VolumeRecords
 from agent.volumes.volumes import Volumes
 from covey.errors import FailedPrecondition, Unavailable
+from covey.io.host_mounts import HostMounts
 from covey.model.assignments import ReportedTrash, ReportedVolume, VolumeVerdict
 from covey.model.objects import Advice, Fork, Retirement, Volume, VolumeMark, VolumeOperation
 from covey.model.states import OperationKind, VolumeFault, VolumeState
@@ -421,12 +422,18 @@ async def test_the_files_of_the_image_are_not_written_until_a_task_changes_them(
     await task(a, "true")
     await a.restart()
     await task(a, "grep image /db/deep/f")
-    assert (await a.runtime.volumes.find_unwritten(["db"]), (await directory(a)).is_written) == (
+    assert (
+        await a.runtime.volumes.find_unwritten(["db"], HostMounts()),
+        (await directory(a)).is_written,
+    ) == (
         ["db"],
         False,
     )
     await task(a, f"cd /db/deep; {script}")
-    assert (await a.runtime.volumes.find_unwritten(["db"]), (await directory(a)).is_written) == ([], True)
+    assert (
+        await a.runtime.volumes.find_unwritten(["db"], HostMounts()),
+        (await directory(a)).is_written,
+    ) == ([], True)
 
 
 @with_agents
@@ -435,4 +442,7 @@ async def test_files_from_before_the_first_task_are_written(a: ContainerBed) -> 
     assert not (await directory(a)).is_written
     (data_of(a) / "f").touch()
     await task(a, "true")
-    assert (await a.runtime.volumes.find_unwritten(["db"]), (await directory(a)).is_written) == ([], True)
+    assert (
+        await a.runtime.volumes.find_unwritten(["db"], HostMounts()),
+        (await directory(a)).is_written,
+    ) == ([], True)
