@@ -304,9 +304,10 @@ class Trash:
     async def remove(self, entry: TrashedFiles, *, unless_marked: bool = False) -> bool:
         """See `NodeTrash.remove`."""
         async with self._evicting:
-            is_marked = any(e.number == entry.number and e.note.is_marked for e in await self.list())
-            if unless_marked and (is_marked or self.is_needed(entry.note)):
-                return False
+            if unless_marked:
+                is_marked = any(e.number == entry.number and e.note.is_marked for e in await self.list())
+                if is_marked or self.is_needed(entry.note):
+                    return False
             if self.is_needed(entry.note):
                 raise FailedPrecondition(
                     f"trash entry {entry.id} has the files that volume {entry.note.name} had before its unfinished "
