@@ -125,10 +125,7 @@ async def _ask_managers(
     request: LocalRequest, ask: Callable[[Channel], Awaitable[Iterable[T]]], wait_s: float
 ) -> Sequence[T] | None:
     manager = request.connections.manager
-    try:
-        if not manager.is_connected:
-            request.host.check_manager()
-    except FailedPrecondition:
+    if not manager.is_connected and await why_no_manager(request.host):
         return ()
 
     async def attempt() -> Sequence[T]:

@@ -134,6 +134,12 @@ def test_a_busy_manager_is_awaited_for_one_image(dev: DevCluster, api: Path) -> 
         resume.join()
 
 
+def test_a_manager_that_restarts_is_awaited_for_its_images(dev: DevCluster, api: Path) -> None:
+    load(dev, "kept", "kept")
+    dev.kill("m1", "manager")
+    assert get(api, "/images/kept/json")["RepoTags"] == ["kept:latest"]
+
+
 def test_a_restart_does_not_fill_an_emptied_volume_again(dev: DevCluster, api: Path) -> None:
     shown(api, "run", "--name=base", dev.tools, "sh", "-c", "mkdir /a /b; touch /a/job /b/job")
     shown(api, "commit", "base", name := f"{dev.web}-jobs")
