@@ -1,7 +1,7 @@
 """Writes docs/reference/performance.md and the README's figures from the JSON of one run. `make docs` calls it.
 
-The text here has no measured numbers. Each table's workload is described by the test that measures it.
-The page has only the sections that other pages link to. Run as a module, this prints all of them.
+The text here has no measured numbers, but those of the emulator. Each table's workload is described by the test that
+measures it. The page has only the sections that other pages link to. Run as a module, this prints all of them.
 """
 
 import re
@@ -28,6 +28,12 @@ from tests.bench.figures import (
 
 RESULTS = Path(__file__).parents[2] / "docs/reference/performance.json"
 _NOMAD_FILE = "test_nomad.py"  # a run without it is complete
+# As printed by tests/vm/test_encryption.py, which writes no file.
+_EMULATED = (
+    "**The kernel's WireGuard, emulated**: in `make vm`, the last benchmark gave one TCP stream 4.4 % (2.1 to 8.6) of "
+    "plain VXLAN's throughput, and round trips 72 % (41 to 120) of its rate. That guest has one emulated processor "
+    "without AVX, on which ciphers are very slow, and its host was busy. Real hardware has not been measured."
+)
 
 # The files of the benchmarks, in the order in which they run, each with its heading and what follows its tables.
 SECTIONS = {
@@ -95,6 +101,7 @@ SECTIONS = {
     ),
     "test_network_speed.py": (
         "Networks",
+        f"{_EMULATED}\n\n"
         "Where `net.bridge.bridge-nf-call-iptables` is 1 (Docker sets it), frames of the routing mesh pass the host's "
         "firewall a second time on the task's node. Covey does not change this setting in the host's own namespace.",
     ),
@@ -111,6 +118,7 @@ SECTIONS = {
     ),
     "test_standbys.py": ("Standby copies", ""),
     "test_idle_volumes.py": ("Many volumes at rest", ""),
+    "test_features.py": ("Features at two sizes", ""),
     "test_switch_speed.py": ("Switches after a loss", ""),
     "test_usage_history.py": ("The usage history", ""),
     "test_dns_speed.py": ("DNS", ""),
@@ -300,7 +308,7 @@ def _section(file: str, benchmarks: list[Benchmark]) -> list[str]:
             blocks += [_wrap(f"{each.workload} {_how_often(each)}{incomplete}"), "\n".join(table(each))]
         elif each.beside and not each.problem:
             blocks.append(_wrap(each.workload))
-    return [*blocks, _wrap(remark)] if remark else blocks
+    return [*blocks, *map(_wrap, remark.split("\n\n"))] if remark else blocks
 
 
 def _how_often(benchmark: Benchmark) -> str:
