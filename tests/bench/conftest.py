@@ -71,6 +71,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     unlisted = {item.path.name for item in ours} - set(order)
     if unlisted:
         raise pytest.UsageError(f"add {', '.join(unlisted)} to SECTIONS in tests/bench/pages.py")
+    if lacking := {
+        e.path.name for e in ours if "clusters" in e.fixturenames and not hasattr(e.module, "CLUSTER")
+    }:
+        raise pytest.UsageError(f"define CLUSTER in {', '.join(lacking)}, for the fixture `clusters`")
     ours.sort(key=lambda item: order.index(item.path.name))
     items[:] = [*(item for item in items if item.path.parent != _HERE), *ours]
     run = config.stash[_RUN] = _new_run()

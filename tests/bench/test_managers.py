@@ -7,11 +7,13 @@ from collections.abc import Sequence
 import pytest
 
 from devcluster import nodes
+from devcluster.cluster_config import DevClusterConfig
 from tests.bench.figures import REPEATS, Benchmark
 from tests.bench.swarm import REST_S, Swarm, cores_at_rest, in_turn, wait_idle
 from tests.support.runs.bench_workloads import THREE_MANAGERS, WRITES, ask_a_follower, writes_per_s
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
+CLUSTER = DevClusterConfig(managers=3, workers=0)
 
 
 def test_writes(swarms: Sequence[Swarm], table: Benchmark) -> None:

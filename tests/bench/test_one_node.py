@@ -11,12 +11,14 @@ from pathlib import Path
 import pytest
 
 from devcluster import cluster
+from devcluster.cluster_config import DevClusterConfig
 from tests.bench import docker_packages, floors
 from tests.bench.figures import COVEY, DOCKER, QUICK, REPEATS, Benchmark
 from tests.bench.swarm import REST_S, Swarm, add_cost, cores_at_rest, cores_in_use, in_turn, wait_idle
 from tests.support.runs.bench_workloads import MANY
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
+CLUSTER = DevClusterConfig(managers=1, workers=0)
 
 IDLE_S = 1 if QUICK else 10  # with many tasks
 SCRAPES = 2 if QUICK else 20

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from devcluster import nodes
+from devcluster.cluster_config import DevClusterConfig
 from devcluster.paths import ClusterPaths
 from tests.bench import costs, propagation
 from tests.bench.figures import REPEATS, Benchmark
@@ -15,6 +16,7 @@ from tests.bench.timing import poll_until
 from tests.support.runs.bench_workloads import FEW, MANY_ON_THREE, THREE_NODES, WORKER, replaced_after_s
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
+CLUSTER = DevClusterConfig(managers=1, workers=2)
 
 AT_A_TIME = 5
 # What a dev cluster turns on. A node with none of them, as by default, runs no gateway.
