@@ -3,7 +3,6 @@
 import os
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -105,17 +104,10 @@ def grow(dev: DevCluster, folder: Path, size: Size) -> None:
     dev.until("all standbys", are_sent, 600)
 
 
-@contextmanager
-def measured(dev: DevCluster, dashboard: Dashboard, add: Callable[[str, str, float], None]) -> Iterator[None]:
-    def cpu_s() -> float:
-        own = os.times()
-        clients_s = own.children_user + own.children_system + process_cpu_s(dashboard.process.pid)
-        return clients_s + sum(cgroup_cpu_s(dev.paths.cgroup(node)) for node in dev.config.nodes)
-
-    before_s, began_s = cpu_s(), time.monotonic()
-    yield
-    add("Time", "s", time.monotonic() - began_s)
-    add("CPU time", "s", cpu_s() - before_s)
+def cpu_s(dev: DevCluster, dashboard: Dashboard) -> float:
+    own = os.times()
+    clients_s = own.children_user + own.children_system + process_cpu_s(dashboard.process.pid)
+    return clients_s + sum(cgroup_cpu_s(dev.paths.cgroup(node)) for node in dev.config.nodes)
 
 
 def works(dev: DevCluster, dashboard: Dashboard, folder: Path, size: Size) -> dict[str, Callable[[], object]]:
@@ -152,13 +144,11 @@ def test_features(dev: DevCluster, table: Benchmark, tmp_path: Path) -> None:
     dev.decline_default_backups()
     dev.covey("secret", "create", "backups", str(tmp_path / "secret"))
     dev.covey("backup", "destination", "backups")
-    with run_dashboard(dev.paths.socket("m1")) as dashboard:
-        for name, size in SIZES.items():
-            grow(dev, tmp_path, size)
+    for name, size in SIZES.items():
+        grow(dev, tmp_path, size)
+        with run_dashboard(dev.paths.socket("m1")) as dashboard:  # a new one, which has read nothing yet
             for row, work in works(dev, dashboard, tmp_path, size).items():
-
-                def add(what: str, unit: str, value: float, row: str = row, name: str = name) -> None:
-                    table.add(row, f"{what}, {name}", unit, value)
-
-                with measured(dev, dashboard, add):
-                    work()
+                before_s, began_s = cpu_s(dev, dashboard), time.monotonic()
+                work()
+                table.add(row, f"Time, {name}", "s", time.monotonic() - began_s)
+                table.add(row, f"CPU time, {name}", "s", cpu_s(dev, dashboard) - before_s)

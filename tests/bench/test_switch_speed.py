@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from covey.client.switches import SwitchClient
 from covey.model.quantity import counted
 from devcluster import nodes
 from tests.bench.figures import Benchmark
@@ -71,13 +70,8 @@ def recovery_s(dev: DevCluster, table: Benchmark, count: int) -> float:
     begun_s = time.time()
     dev.covey("node", "recover", "w1", timeout_s=600)
     dev.until("the services to write again", lambda: have_written(dev, names, "w2"))
-    copies = dev.call(lambda client: client.list_volume_locations())
-    ids = [each.moved_by for each in copies if each.name in names and each.moved_by]
-    metas = [each.meta for each in dev.call(lambda client: SwitchClient(client.channel).listed(ids))]
     last_s = max(each.stat().st_mtime for each in marks(dev, names, "w2"))
     column = counted(count, "service")
-    table.add("until the switches are requested", column, "s", metas[0].created_at_ns / 1e9 - begun_s)
-    table.add("until they have ended", column, "s", max(e.updated_at_ns for e in metas) / 1e9 - begun_s)
     table.add("until the last program runs", column, "s", last_s - begun_s)
     table.add("a start after `covey service stop`, to compare", column, "s", plain_start_s(dev, names))
     return last_s - begun_s
