@@ -287,7 +287,7 @@ def _give_addresses(paths: ClusterPaths, managers: list[str]) -> None:
 def _managers(config: DevClusterConfig, etcd: bool) -> Iterator[ClusterPaths]:
     if etcd:
         with managers_on_etcd.first_host("large", config.managers, workers=0) as dev:
-            managers_on_etcd.form_cluster(dev)
+            managers_on_etcd.form_cluster(dev, "--plain-networks")  # stand-ins cannot encrypt
             yield dev.paths
     else:
         with dev_cluster(config) as paths:
