@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 from msgspec.structs import replace
 
 from covey.model.objects import Node, NodeStatus, Revision, Service, Task, TaskStatus
-from covey.model.specs import ContainerSpec, Placement, ServiceMode, ServiceSpec, TaskSpec
+from covey.model.specs import ContainerSpec, ServiceMode, ServiceSpec, TaskSpec
 from covey.model.states import NodeState, TaskState
 from manager.store.draft import Draft
 from tests.bench.costs import process_cpu_s, pss_mb
@@ -18,12 +18,15 @@ from tests.support.commands.fake_cluster import FakeCluster
 from tests.support.monitoring.dashboard import open_browser, run_dashboard
 from tests.support.runs.leftovers import prefix
 
-PER_COMMIT, PENDING = 100, 3
+PER_COMMIT = 100
 PAGES = {"Overview": "", "Map": "map", "Nodes": "nodes", "Services": "services"}
 _BYTES = "performance.getEntries().reduce((sum, each) => sum + (each.encodedBodySize ?? 0), 0)"
-_WATCH = """([selector, text]) => { window.shown = new Promise((resolve) => new MutationObserver(() => {
-    if (document.querySelector(selector)?.textContent.includes(text)) resolve(Date.now());
-}).observe(document.body, {subtree: true, childList: true, characterData: true})); }"""
+_WATCH = """(selector) => { window.shown = new Promise((resolve, reject) => {
+    setTimeout(() => reject(new Error(`${selector} is not shown as down`)), 60_000);
+    new MutationObserver(() => {
+        if (document.querySelector(selector)?.textContent.includes("Down")) resolve(Date.now());
+    }).observe(document.body, {subtree: true, childList: true, characterData: true});
+}); }"""
 
 
 def _id(kind: str, number: int) -> str:
@@ -49,15 +52,6 @@ def _add_services(first: int, nodes: int, replicas: int, draft: Draft) -> None:
             draft.put(replace(task, node_id=_id("n", number % nodes)))
 
 
-def _add_pending(draft: Draft) -> None:
-    """The overview asks the manager why each of these waits."""
-    for n in range(PENDING):
-        task = TaskSpec(ContainerSpec("nginx:1"), placement=Placement(constraints=("node.labels.gpu==yes",)))
-        spec = ServiceSpec(f"train-{n}", {}, task)
-        draft.put(Revision(_id("q", n), service_id=_id("p", n), number=1, spec=spec, restart_generation=1))
-        draft.put(Service(_id("p", n), name=spec.name, revision_id=_id("q", n)))
-
-
 def _mark_down(id: str, draft: Draft) -> None:
     draft.put(replace(draft.get(Node, id), status=NodeStatus(NodeState.DOWN)))
 
@@ -67,7 +61,6 @@ def measure(table: Benchmark, nodes: int, tasks_per_node: int) -> None:
         cluster.change(partial(_add_nodes, nodes))
         for first in range(0, nodes, PER_COMMIT):
             cluster.change(partial(_add_services, first, nodes, tasks_per_node))
-        cluster.change(_add_pending)
         began_s, victims = time.monotonic(), count()
         with run_dashboard(cluster.host) as dashboard:
             row, pid = "The command, until it prints its URL", dashboard.process.pid
@@ -88,10 +81,9 @@ def measure(table: Benchmark, nodes: int, tasks_per_node: int) -> None:
                         )
                         table.add(row, "Loaded in Chromium", "s", loaded_ms / 1000)
                         table.add(row, "Size", "kB", page.evaluate(_BYTES) / 1000)
-                        if path != "services":
+                        if path in ("map", "nodes"):
                             n = next(victims)
-                            seen = [f"#n-{_id('n', n)}", "Down"] if path else ["#problems", f"s{n:04}"]
-                            page.evaluate(_WATCH, seen)
+                            page.evaluate(_WATCH, f"#n-{_id('n', n)}")
                             began_s = time.time()
                             cluster.change(partial(_mark_down, _id("n", n)))
                             table.add(row, "A change shows", "s", page.evaluate("shown") / 1000 - began_s)

@@ -76,7 +76,7 @@ def test_faults(table: Benchmark) -> None:
 def test_the_dashboard(table: Benchmark) -> None:
     table.workload = (
         f"`covey dashboard` and Chromium, with {LARGE:,} nodes and {LARGE * TASKS_PER_NODE:,} tasks of {LARGE:,} "
-        "services, which exist only in a manager's store. Three more services find no node. "
+        "services, which exist only in a manager's store. That manager reports no problems. "
         "A page is loaded with its style sheet and script, without a "
         "cache. The change is a node that goes down; it counts from before its commit until the open page has it."
     )
