@@ -30,7 +30,7 @@ RESULTS = Path(__file__).parents[2] / "docs/reference/performance.json"
 _NOMAD_FILE = "test_nomad.py"  # a run without it is complete
 # As printed by tests/vm/test_encryption.py, which writes no file.
 _EMULATED = (
-    "**The kernel's WireGuard, emulated**: in `make vm`, the last benchmark gave one TCP stream 4.4 % (2.1 to 8.6) of "
+    "**The kernel's WireGuard, emulated**: in `make vm`, this benchmark gave one TCP stream 4.4 % (2.1 to 8.6) of "
     "plain VXLAN's throughput, and round trips 72 % (41 to 120) of its rate. That guest has one emulated processor "
     "without AVX, on which ciphers are very slow, and its host was busy. Real hardware has not been measured."
 )
