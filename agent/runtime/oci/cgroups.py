@@ -18,6 +18,8 @@ from msgspec import Struct
 
 from covey.io.trees import remove_folders, walk_tree
 
+_FIRST_THAW = 8
+
 
 class CgroupLayout(StrEnum):
     """Which cgroup hierarchies the host has mounted."""
@@ -290,18 +292,25 @@ def freeze_switch(trees: Sequence[CgroupHierarchy], path: str, *, frozen: bool) 
 
 
 def is_frozen(trees: Sequence[CgroupHierarchy], path: str) -> bool:
-    """Whether all processes in cgroup `path` are frozen.
-
-    v1 can miss a process that is just starting another, and stays FREEZING until it is asked again. So this asks again.
-    """
+    """Whether all processes in cgroup `path` are frozen."""
     tree = _freezer(trees)
     name, line = ("cgroup.events", "frozen 1") if tree.v2 else ("freezer.state", "FROZEN")
     with suppress(FileNotFoundError):
-        lines = (_place(tree, path) / name).read_text().splitlines()
-        if "FREEZING" in lines:
-            set_frozen(trees, path, frozen=True)
-        return line in lines
+        return line in (_place(tree, path) / name).read_text().splitlines()
     return False
+
+
+def push_freeze(trees: Sequence[CgroupHierarchy], path: str, attempt: int) -> bool:
+    """Make one of repeated attempts, counted from 0, to freeze cgroup `path`. Return whether it is frozen.
+
+    v1 can miss a process that is just starting another, so each attempt asks again. And a thread in `execve` waits for
+    the end of its frozen siblings, so some attempts thaw: ever more rarely, to let processes finish with a slow disk.
+    """
+    if is_frozen(trees, path):
+        return True
+    thaws = not _freezer(trees).v2 and attempt >= _FIRST_THAW and attempt.bit_count() == 1
+    set_frozen(trees, path, frozen=not thaws)
+    return is_frozen(trees, path)
 
 
 def pids_limit_reached(trees: Sequence[CgroupHierarchy], path: str, spare: int = 0) -> int:

@@ -225,6 +225,32 @@ async def test_a_task_that_keeps_starting_programs_can_be_frozen(a: ContainerBed
     await a.runtime.remove(id)
 
 
+_EXEC_WITH_THREADS = """
+import _thread, os, sys, time
+for _ in range(200):
+    _thread.start_new_thread(time.sleep, (600,))
+os.execv(sys.executable, sys.orig_argv)
+"""
+
+
+@with_agents
+async def test_a_task_whose_threads_end_in_an_exec_can_be_frozen(a: ContainerBed) -> None:
+    """As runc's do, at the start of each container and command. With cgroup v1, such a freeze can get stuck."""
+    id = await start(a, "sleep 600", BOTH)
+    switch, _ = cgroups.freeze_switch(a.host.trees, f"{a.cgroup}/{id}", frozen=True)
+    process = await asyncio.create_subprocess_exec(sys.executable, "-ISc", _EXEC_WITH_THREADS)
+    try:
+        switch.with_name("cgroup.procs").write_text(str(process.pid))
+        for _ in range(150):
+            await asyncio.sleep(0.005)
+            async with a.runtime.volumes.holders.frozen(BOTH, 2, 60):
+                assert is_frozen(a, id)
+    finally:
+        process.kill()
+        await process.wait()
+    await a.runtime.remove(id)
+
+
 @with_agents
 async def test_a_frozen_task_goes_on_if_the_agent_hangs_or_dies(a: ContainerBed) -> None:
     async def hang() -> None:

@@ -1,5 +1,7 @@
 """Changes a container while it runs: its limits, and whether it is paused."""
 
+import itertools
+
 from msgspec.structs import replace
 
 from agent.runtime.oci import cgroups
@@ -35,10 +37,9 @@ async def freeze(handle: ContainerHandle, host: HostInfo, *, temporary: bool) ->
         handle.bundle.temporary_pause.touch()
     else:
         handle.bundle.temporary_pause.unlink(missing_ok=True)
-    handle.is_paused = True
+    handle.is_paused, attempts = True, itertools.count()
     try:
-        cgroups.set_frozen(host.trees, cgroup, frozen=True)
-        while handle.is_paused and not cgroups.is_frozen(host.trees, cgroup):
+        while handle.is_paused and not cgroups.push_freeze(host.trees, cgroup, next(attempts)):
             if not await poll.again():
                 raise Unavailable(
                     f"container {handle.record.id} cannot be paused: a process in it may be waiting for a disk"

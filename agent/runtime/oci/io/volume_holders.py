@@ -5,6 +5,7 @@ time is up or the agent dies. If that is killed too, the next agent does it (`Bu
 """
 
 import asyncio
+import itertools
 import subprocess
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
@@ -99,15 +100,12 @@ class VolumeHolders:
         switches = [cgroups.freeze_switch(self._host.trees, _cgroup(each), frozen=False) for each in running]
         argv = [require_program("sh", "dash"), "-c", _THAW_LATER, "thaw", f"{most_s:g}"]
         argv += [str(word) for each in switches for word in each]
+        poll = Poll(_CHECK_S, min(most_s, limits.one_off_pause_s))  # it ends before the guard thaws
         guard = PipedProcess(argv, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL)
         try:
             for each in running:
                 each.bundle.temporary_pause.touch()
-                self._set_frozen(each, frozen=True)
-            poll = Poll(_CHECK_S, min(most_s, limits.one_off_pause_s))
-            while (id := self._not_frozen(handles)) is not None:
-                if not await poll.again():
-                    raise Unavailable(f"task {id} cannot be frozen: it may be waiting for a disk")
+            await self._freeze(handles, poll)
             yield
             if (id := self._not_frozen(handles)) is not None:
                 raise Unavailable(
@@ -117,6 +115,19 @@ class VolumeHolders:
             for each in handles:
                 self._set_frozen(each, frozen=each.is_paused)
             await guard.end(limits.volume_unmount_timeout_s)
+
+    async def _freeze(self, handles: Sequence[ContainerHandle], poll: Poll) -> None:
+        for attempt in itertools.count():
+            if not (handles := [each for each in handles if not self._push_freeze(each, attempt)]):
+                return
+            await poll.pause()
+            if poll.expired and (id := self._not_frozen(handles)) is not None:
+                raise Unavailable(f"task {id} cannot be frozen: it may be waiting for a disk")
+
+    def _push_freeze(self, handle: ContainerHandle, attempt: int) -> bool:
+        with suppress(FileNotFoundError):  # it has just ended
+            return handle.has_ended or cgroups.push_freeze(self._host.trees, _cgroup(handle), attempt)
+        return True
 
     def _not_frozen(self, handles: Sequence[ContainerHandle]) -> str | None:
         thawed = (each for each in handles if not cgroups.is_frozen(self._host.trees, _cgroup(each)))
