@@ -243,9 +243,16 @@ def test_fragmented_plaintext_is_dropped(tunnels: TunnelBed) -> None:
         assert hearing.recv(1000) == SAID, "without the guard it is heard: it is well made"
 
 
-def behind_a_gateway(host: Host, task_id: str) -> None:
-    """Give a task an IPv6 route over its host, with masquerade, as the gateway bridge does."""
-    inside = host.task_path(task_id)
+@pytest.fixture
+def sender(tmp_path: Path) -> Iterator[Path]:
+    """A namespace that stands for a task. In that of a real one, the agent would remove the test's route."""
+    netns.create(path := tmp_path / "sender")
+    yield path
+    netns.delete(path)
+
+
+def behind_a_gateway(host: Host, inside: Path) -> None:
+    """Give a namespace an IPv6 route over its host, with masquerade, as the gateway bridge does."""
     run_in(host.path, "ip", "link", "add", "way0", "type", "veth", "peer", "name", "way1")
     run_in(host.path, "ip", "link", "set", "way1", "netns", str(inside))
     for path, link, address in ((host.path, "way0", "fd99::1/64"), (inside, "way1", "fd99::2/64")):
@@ -258,13 +265,13 @@ def behind_a_gateway(host: Host, task_id: str) -> None:
     run_in(host.path, "nft", masquerade + "add rule ip6 way out ip6 saddr fd99::/64 masquerade")
 
 
-def test_a_task_cannot_send_through_its_nodes_tunnel(tunnels: TunnelBed) -> None:
+def test_a_task_cannot_send_through_its_nodes_tunnel(tunnels: TunnelBed, sender: Path) -> None:
     """Packets that it sends to another node over the gateway would arrive encrypted, as if from this node."""
     first, second = tunnels.members
-    behind_a_gateway(second, "t2")
+    behind_a_gateway(second, sender)
     with (
         netns.socket_inside(first.task_path("t1"), socket.AF_INET, socket.SOCK_DGRAM) as hearing,
-        netns.socket_inside(second.task_path("t2"), socket.AF_INET6, socket.SOCK_DGRAM) as saying,
+        netns.socket_inside(sender, socket.AF_INET6, socket.SOCK_DGRAM) as saying,
     ):
         hearing.bind(("0.0.0.0", 4000))
         hearing.settimeout(0.5)
