@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.objects import Endpoint, Network, Node, Task
+from covey.model.reasons import TaskReason
 from covey.model.specs import IpamConfig, NetworkSpec, ServiceSpec
 from manager.store.draft import Draft
 from manager.store.transaction import Commit
@@ -59,7 +60,8 @@ class OneTaskHasAnAddress(Promise):
             if before is None or before.standby or now is None or not now.standby:
                 continue
             # Services wait for ever here, unless the operator gives their data up.
-            if now.network_id == LAN and tables.get(Task, now.task_id).missing_data is None:
+            is_given_up = tables.get(Task, now.task_id).status.reason == TaskReason.WAIT_ENDED
+            if now.network_id == LAN and not is_given_up:
                 raise InvariantViolation(f"{now.task_id} loses its address on the LAN before it has ended")
             self._excused.add(now.task_id)  # its node is silent, and cannot know
 
