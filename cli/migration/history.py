@@ -5,7 +5,7 @@ whether the service has ended. So each export and each import passes its `Histor
 """
 
 import json
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Any
 
 from msgspec import Struct
@@ -67,15 +67,19 @@ def before_stop(service: SwarmService, earlier: History | None) -> SwarmService:
     if service.replicas == 0 and earlier.replicas:
         mode = {"Replicated": {"Replicas": service.previous_replicas or earlier.replicas}}
         spec, is_stopped = {**spec, "Mode": mode}, True
-    # A service that is being stopped may still show some of its tasks, so old and new nodes are merged.
     if is_stopped or not service.nodes:
         service = replace(
             service,
-            nodes=tuple(sorted({*service.nodes, *earlier.nodes})),
+            nodes=_all_nodes(service.nodes, earlier.nodes),
             volumes=tuple(_with_earlier_volumes(service, earlier)),
         )
     former = {*service.former_nodes, *earlier.former_nodes, *earlier.nodes} - {*service.nodes}
     return replace(service, spec=spec, is_stopped=is_stopped, former_nodes=tuple(sorted(former)))
+
+
+def _all_nodes(shown: tuple[str, ...], earlier: Collection[str]) -> tuple[str, ...]:
+    """A service that is being stopped shows only some of its nodes. If it shows a new one, its tasks have moved."""
+    return tuple(sorted(earlier)) if {*shown} <= {*earlier} else shown
 
 
 def _newer_run(one: LastRun, other: LastRun) -> LastRun:
@@ -94,7 +98,7 @@ def _with_earlier_volumes(service: SwarmService, earlier: History) -> Iterator[M
             yield from [each for each in earlier.volumes if each.target == mount.target] or [mount]
         else:
             nodes = {node for each in earlier.volumes if each.name == mount.name for node in each.nodes}
-            yield replace(mount, nodes=tuple(sorted({*nodes, *mount.nodes})))
+            yield replace(mount, nodes=_all_nodes(mount.nodes, nodes))
     targets = {each.target for each in service.volumes}
     yield from (each for each in earlier.volumes if each.anonymous and each.target not in targets)
 

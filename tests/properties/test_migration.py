@@ -158,6 +158,8 @@ def story(words: str, service: str = "db") -> list[tuple[str, str, int]]:
 @example(story("import_ stop export_to_new_file import_"))
 @example(story("reschedule stop export import_"))
 @example(story("import_ reschedule stop export_to_new_file import_"))
+@example(story("reschedule import_ stop export import_"))
+@example(story("import_ reschedule export_to_new_file stop export import_"))
 @example(story("complete import_", "seed"))
 @example(story("import_ delete_image stop import_"))
 @example(story("complete export release import_ stop", "seed"))
