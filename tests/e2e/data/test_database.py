@@ -147,7 +147,7 @@ def start_empty_and_go_back(db: Database) -> None:
         server = db.server()
         dev.covey("volume", "use", VOLUME, "--node", db.node, timeout_s=180)
         dev.until("the end of the empty database", lambda: not server.lives)
-    _remove_copy(db, empty.node)
+    _remove_copy(db, empty.node, stays=False)
 
 
 def back_up_and_restore(db: Database) -> None:
@@ -181,9 +181,14 @@ def _stop_and_back_up(db: Database) -> str:
     return archive
 
 
-def _remove_copy(db: Database, node: str) -> None:
+def _remove_copy(db: Database, node: str, *, stays: bool = True) -> None:
+    """It stays until somebody removes it, unless the user has replaced it: then it expires."""
     db.dev.until("the retirement of the old copy", lambda: not db.directory(node).exists())
     db.check_alone()
-    (kept,) = [each for each in db.trashed(node) if each.note.stays]
-    assert (kept.files / "PG_VERSION").exists(), "it stays until somebody removes it"
-    db.dev.covey("volume", "rm", "--force", "--node", node, VOLUME)
+    trashed = db.trashed(node)
+    kept = [each for each in trashed if each.note.stays]
+    assert len(kept) == int(stays)
+    assert all((each.files / "PG_VERSION").exists() for each in kept or trashed)
+    assert trashed
+    if stays:
+        db.dev.covey("volume", "rm", "--force", "--node", node, VOLUME)

@@ -62,7 +62,7 @@ class Leader:
     async def run(self) -> BackupSeries:
         """Do as `covey backup run`."""
         (asked,) = (await self.server._run(RunBackupsRequest(cluster=True), Caller(Role.LOCAL))).series
-        await until(lambda: self.series.finished >= asked.wanted and not self.server._access.attempts, 600)
+        await until(lambda: self.series.finished >= asked.wanted and not self.server.access.attempts, 600)
         return self.series
 
     async def set_policy(self, text: str) -> None:
