@@ -115,7 +115,8 @@ def _last_to_run(old: Side, new: Side) -> Side:
     specs = [each.spec for task in tasks if (each := old.view.get(Revision, task.revision_id))]
     if not specs or any(same_image(each, old.spec) for each in specs):
         return old
-    return Side(old.view, old.service, replace(specs[-1], mode=old.spec.mode))
+    task = replace(specs[-1].task, placement=old.spec.task.placement)  # its risks are accepted already
+    return Side(old.view, old.service, replace(specs[-1], mode=old.spec.mode, task=task))
 
 
 def is_written(view: View, volume: Volume) -> bool:

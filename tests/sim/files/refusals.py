@@ -1,14 +1,14 @@
 """Compares the changes of services with the risks that the operator was told of. It judges by the numbered writes.
 
 * A change that takes written data away from a path, keeps a service off it, or changes its scope, has a risk.
-* A change that leaves mounts, placement and replicas as they are has none.
+* A change that leaves mounts, placement and replicas as they are has none, unless a database gets an earlier image.
 """
 
 import math
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from covey.model.risks import Risk
+from covey.model.risks import Risk, RiskKind
 from covey.model.specs import Mount, ServiceSpec
 from tests.sim.checkers import InvariantViolation
 from tests.sim.files import stack
@@ -27,11 +27,14 @@ class Refusals:
         self._asked: dict[str, ServiceSpec] = {}  # by name, also of removed services
         self._harms: list[tuple[str, str]] = []  # service, and what its change does
         self._are_ordinary: list[bool] = []
+        self._with_other_image: set[str] = set()
         self._left: set[tuple[str, Data, Rows]] = set()  # by which service, and after which writes
 
     def on_change(self, spec: ServiceSpec, *, is_new: bool) -> None:
         before, self._asked[spec.name] = self._asked.get(spec.name), spec
         self._are_ordinary.append(not is_new and before is not None and _placed(before) == _placed(spec))
+        if before is not None and before.task.container.image != spec.task.container.image:
+            self._with_other_image.add(spec.name)
         for mount in before.task.container.mounts if before else ():
             if is_new and self.world.is_on_server(mount.source):
                 continue  # by ADR 79, only its bindings outlive a service, and a file server's volume has none
@@ -81,6 +84,10 @@ class Refusals:
         for service, harm in harms:
             if service not in {each.service for each in risks}:
                 raise InvariantViolation(f"{service} {harm}, and that was not refused")
+        with_other_image, self._with_other_image = self._with_other_image, set()
+        risks = [
+            e for e in risks if e.kind is not RiskKind.EARLIER_IMAGE or e.service not in with_other_image
+        ]
         if risks and is_of_specs and all(are_ordinary):
             raise InvariantViolation(f"an ordinary change has a risk: {risks[0].text}")
 
