@@ -2,11 +2,16 @@
 
 import json
 import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from http.client import HTTPException
+
+import pytest
 
 from tests.apps import shop as releases
 from tests.month.host_events import cut_off_host, lost_host, patched_hosts, renamed_and_lost, two_lost_hosts
 from tests.month.team import Team
-from tests.support.hosts.systemd_hosts import APT, Host
+from tests.support.hosts.systemd_hosts import APT, OUTSIDE, Host
 
 _MISTAKES = (
     *(releases.FAILED_MIGRATION, releases.WRONG_HOST, releases.BAD_NGINX, releases.MISSING_MODULE),
@@ -166,15 +171,68 @@ def restore(team: Team) -> None:
     with team.visitors(shop):
         shop.sql("DELETE FROM shop_order")
         team.covey("exec", team.cluster.running_tasks("shop_web").pop(), "sh", "-c", "rm /srv/uploads/*")
-        team.covey("service", "stop", "shop_nginx", "shop_web", "shop_worker", "shop_db")
-        shop.orders, shop.uploads = saved
-        team.covey("backup", "restore", "--force", "shop_db")
-        team.covey("backup", "restore", "--force", "shop_web.1")
-        team.covey("service", "start", "shop_worker", "shop_web", "shop_nginx")
+        with _in_maintenance(team):
+            team.covey("restore", "shop_db", "--from", "backup")
+            team.covey("restore", "shop_web", "--from", "backup")
+            shop.orders, shop.uploads = saved
+
+
+def restored_file(team: Team) -> None:
+    """One upload is deleted by mistake. It comes back while the shop serves, and no newer one is lost."""
+    shop, cluster = team.shop, team.cluster
+    tasks, path = cluster.running_tasks(), "/srv" + team.chance.choice(sorted(shop.uploads))
+    with team.visitors():
+        team.covey("backup", "run", "shop_web")
+        shop.upload()
+        team.covey("exec", min(cluster.running_tasks("shop_web")), "rm", path)
+        assert path in team.covey("backup", "files", "shop_web", "/srv/uploads")
+        team.covey("backup", "cp", "shop_web", path, "shop_web:/srv/uploads")
+    assert cluster.running_tasks() == tasks
+
+
+def maintenance(team: Team) -> None:
+    """The shop is closed for a release with a migration. The team tries that before it lets visitors in."""
+    shop = team.shop
+    with team.visitors(shop), _in_maintenance(team):
+        orders = shop.sql("SELECT count(*) FROM shop_order")
+        shop.release()
+        team.good_version = shop.version
+        _check_closed(team)
+        assert shop.sql("SELECT count(*) FROM shop_order") == orders
+        team.covey("service", "maintenance", "on", "--allow-from", OUTSIDE, "shop_nginx")
+        shop.check_serves(shop.version)
+
+
+@contextmanager
+def _in_maintenance(team: Team) -> Iterator[None]:
+    team.covey("service", "maintenance", "on", "--message", "Back soon.", "shop_nginx")
+    _check_closed(team)
+    yield
+    team.covey("service", "maintenance", "off", "shop_nginx")
+
+
+def _check_closed(team: Team) -> None:
+    for host in team.cluster.nodes:
+        with team.cluster.only(host), pytest.raises(HTTPException, match=": 503 "):
+            team.shop.order()
+
+
+def scaled_failed_release(team: Team) -> None:
+    """A release fails, and its update pauses. More replicas are needed before somebody takes it back."""
+    shop, pauses = team.shop, ("failure_action: rollback", "failure_action: pause")
+    with team.visitors():
+        shop.edit("stack.yml", *pauses)
+        assert releases.MISSING_MODULE.cause in shop.release(releases.MISSING_MODULE)
+        shop.edit("stack.yml", *reversed(pauses))
+        assert "stays paused" in team.covey("service", "scale", "shop_web=4")
+        team.cluster.until("four good replicas", lambda: len(team.cluster.running_tasks("shop_web")) == 4)
+        assert shop.versions("web") == {team.good_version}
+        team.covey("stack", "rollback", "shop")
 
 
 EVENTS = (
     *(good_release, bad_release, erroring_release, careless_changes, rollback, scaling, drain_and_reboot),
     *(package_updates, patched_hosts, power_cut, cut_off_host, lost_host, removed_volumes, restore),
     *(interrupted_deploy, two_lost_hosts, renamed_and_lost),
+    *(restored_file, maintenance, scaled_failed_release),
 )

@@ -1,10 +1,10 @@
 """A month of a small team on hosts with systemd: the last release, an upgrade, and ordinary events in a random order.
 
-This installs the last release on three hosts with Btrfs, and deploys the samples of the shop, the blog and etcd.
-Backups go to a fourth host by SFTP. It upgrades the cluster to your checkout, which a host builds, gives the shop
-standbys, and has Covey keep the address records by which the clients find the hosts. Then it plays the events of
-`tests/month/events.py` for 45 minutes, such as releases, patches and lost hosts. Clients write to all three
-applications during the upgrade and each event.
+This installs the last release on three hosts with Btrfs and no safety option, and deploys the samples of the shop, the
+blog and etcd. Backups go to a fourth host by SFTP. It upgrades the cluster to your checkout, which a host builds, takes
+the changelog's steps, and turns encryption on. It gives the shop standbys, and has Covey keep the address records by which
+the clients find the hosts. Then it plays the events of `tests/month/events.py` for 45 minutes, such as releases,
+patches and lost hosts. Clients write to all three applications during the upgrade and each event.
 
 After each event, every host must serve all applications, with no repair but what Covey advises. Every acknowledged row
 and upload must be there, unless it is newer than the backup or snapshot that Covey named. Requests may fail only if the
@@ -12,7 +12,7 @@ event names their application as interrupted, or while etcd's leader hands over.
 for two minutes. Do not change the checkout during a run.
 
 Run nothing beside it: an agent that takes over 15 seconds to restart counts as down, and the upgrade then loses
-requests. `COVEY_MONTH_MINUTES=0` plays each event once.
+requests. `COVEY_MONTH_MINUTES=0` plays each event once, and `COVEY_MONTH_EVENTS=rollback,restore` only those.
 """
 
 import os
@@ -37,6 +37,8 @@ from tests.support.releases.released import LATEST, ROOT, Release
 from tests.support.runs.campaign import SEED
 
 EVENTS_S = 60 * float(os.environ.get("COVEY_MONTH_MINUTES", "45"))
+NAMED = os.environ.get("COVEY_MONTH_EVENTS", "")
+PLAYED = [{each.__name__: each for each in EVENTS}[name] for name in NAMED.split(",")] if NAMED else EVENTS
 NEW_KEYS: tuple[str, ...] = ()  # the keys of stack files that were added since the last release
 BTRFS = "4G"
 pytestmark = [pytest.mark.root, pytest.mark.timeout(EVENTS_S + 12_000)]
@@ -83,21 +85,25 @@ def open_on_the_last_release(team: Team) -> None:
 
 
 def upgrade(team: Team) -> None:
-    """No request fails, and no task restarts."""
+    """No request fails, and no task restarts. Only with the kernel's WireGuard does the upgrade itself encrypt."""
     cluster = team.cluster
     tasks, cluster.code = cluster.running_tasks(), ROOT
     with team.visitors():
-        team.covey("cluster", "upgrade", *(f"root@{each.address}" for each in cluster.nodes))
+        said = team.covey("cluster", "upgrade", *(f"root@{each.address}" for each in cluster.nodes))
+        team.covey("cluster", "update", "--volume-backup", "default")
+    if "is encrypted now" not in said:
+        with team.visitors():
+            team.follow(said, "cluster update --encrypt-networks")
+    assert "Encrypted networks: all" in cluster.covey("info")
     versions = cluster.covey("node", "ls", "--format={{.EngineVersion}}").split()
     assert versions == [VERSION] * 3
     assert cluster.running_tasks() == tasks
 
 
 def protect(team: Team) -> None:
-    """Deploy today's files, and turn on what is new. The shop's volumes get standbys; the blog has only its backups."""
+    """Deploy today's files. The shop's volumes get standbys; the blog has only its backups."""
     with team.visitors():
         team.deploy_all()
-        team.covey("cluster", "update", "--risky-changes", "refuse")
     team.standbys = {"shop_db": "shop_db", "shop_redis": "shop_redis", "shop_web": "shop_uploads"}
     for mount in ("db:/var/lib/postgresql/data", "redis:/data", "uploads:/srv/uploads"):
         team.shop.edit("stack.yml", f'["{mount}"]\n', f'["{mount}"]\n    x-standby: true\n')
@@ -109,8 +115,8 @@ def protect(team: Team) -> None:
 def play_events(team: Team) -> None:
     """Each round has every event once. The first round is completed, even if the time is up."""
     end_s, played, coming = time.monotonic() + EVENTS_S, Counter[str](), []
-    while len(played) < len(EVENTS) or time.monotonic() < end_s:
-        coming = coming or team.chance.sample(EVENTS, len(EVENTS))
+    while len(played) < len(PLAYED) or time.monotonic() < end_s:
+        coming = coming or team.chance.sample(PLAYED, len(PLAYED))
         event = coming.pop()
         played[event.__name__] += 1
         print(f"\n=== {time.strftime('%X')} event {played.total()}: {event.__name__}", flush=True)

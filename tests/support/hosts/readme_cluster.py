@@ -1,4 +1,4 @@
-"""Three hosts with HTTPS and the README's settings, from a finished package. The CA is pebble.
+"""Three hosts with HTTPS and no other option, from a finished package. The CA is pebble.
 
 `tests/hosts/test_first_server.py` runs the README's own commands, which take minutes longer.
 """
@@ -33,11 +33,10 @@ def readme_cluster(hosts: Hosts, package: Path, code: Path = ROOT) -> Iterator[N
     """Use the `covey` of `code`, and wait until all hosts serve `app.test`."""
     hosts.up(1, 2, 3)
     add = f"covey node add --package {shlex.quote(str(package))}"
-    options = "" if code == ROOT else "--encrypt-networks --risky-changes refuse"  # as in the README of 0.8.0
     with certificate_authority(hosts) as ca:
         hosts.outside.run(f"""
             export PYTHONPATH={shlex.quote(str(code))}
-            {add} --init {options} root@192.0.2.1
+            {add} --init root@192.0.2.1
             {add} --role manager root@192.0.2.2
             {add} --role manager root@192.0.2.3
             covey route acme enable --agree-tos --directory {ca.directory} --ca-file {ca.ca_file}
