@@ -46,6 +46,7 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(EVENTS_S + 12_000)]
 
 def test_a_month(hosts: Hosts, tmp_path: Path) -> None:
     release = Release(tmp_path / "release")
+    lend_command(release)
     use_index(*hosts.up(1, 2, 3, btrfs=BTRFS))
     with readme_cluster(hosts, build_package(LATEST), release.folder), package_servers(hosts):
         team = Team(HostCluster(hosts, release.folder, BTRFS), tmp_path, SEED)
@@ -59,6 +60,13 @@ def test_a_month(hosts: Hosts, tmp_path: Path) -> None:
         team.cluster.until(
             "a clean audit", lambda: "No problems on 3" in team.cluster.covey("system", "audit")
         )
+
+
+def lend_command(release: Release) -> None:
+    """The installed `covey` starts the package `cli`, which was `covey.cli` in 0.8.0."""
+    (package := release.folder / "cli").mkdir()
+    (package / "__init__.py").touch()
+    (package / "__main__.py").write_text("from covey.cli.__main__ import main\n")
 
 
 @contextmanager
