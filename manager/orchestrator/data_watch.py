@@ -75,6 +75,12 @@ class DataWatch:
             yield from (each.id for each in self._view.find(Service, BY_NAME, name))
         if not (is_folder(binding.name) or is_of_node(binding)):
             yield from (each.service_id for each in self._view.find(Revision, BY_VOLUME, binding.name))
+            # That index lacks the names that templates stand for. Such readers have a directory of the name.
+            others = (
+                e for e in self._view.find(Volume, BY_VOLUME, binding.name) if e.id != binding.volume_id
+            )
+            for home in sorted({each.home for each in others}):
+                yield from self._mounting_on(home)
 
     def _mounting_on(self, node_id: str) -> Iterator[str]:
         for id in dict.fromkeys(each.revision_id for each in self._view.find(Task, BY_NODE, node_id)):

@@ -187,6 +187,17 @@ def test_a_reader_binds_nothing_and_is_stopped_when_a_writer_binds_the_name_else
     assert cluster.where(reader) == cluster.where(writer) * 2
 
 
+def test_a_reader_of_a_template_follows_a_writer_too() -> None:
+    cluster, source = DataCluster(), "data-{{.Task.Slot}}"
+    cluster.only("a")
+    reader = cluster.deploy("proxy", "", mount(source, read_only=True))
+    cluster.only("a", "b", "c")
+    cluster.run(6)
+    writer = cluster.deploy("db", "constraint=node.hostname==b", mount(source))
+    cluster.run(6)
+    assert cluster.where(reader) == cluster.where(writer) == ["b"]
+
+
 def test_a_reader_takes_a_bound_candidate_before_another() -> None:
     cluster = DataCluster()
     cluster.deploy_on_c("db", "sharing=separate")
