@@ -44,6 +44,15 @@ def survivors(known: KnownCopies, volume: Volume) -> list[KnownCopy]:
     return [replace(each, advice=recovery) if recovery and each in own else each for each in found]
 
 
+def earlier_backup(known: KnownCopies, volume: Volume, copies: Sequence[KnownCopy]) -> Advice | None:
+    """Return the recovery that looks for an earlier backup, if the last one of each series has discarded data."""
+    backups = [each for each in copies if each.kind in BACKUP_KINDS]
+    is_hidden = (
+        backups and all(each.is_removed for each in backups) and backups_of(known.view, [volume]).at_ns
+    )
+    return _recovery(known, volume) if is_hidden else None
+
+
 def older_files(known: KnownCopies, volume: Volume) -> KnownCopy | None:
     """Return the present files of a volume that has gone back in time, if it is known how far they go."""
     copies = known.of_volume(volume.name) if volume.fault is VolumeFault.GONE_BACK else ()

@@ -5,7 +5,7 @@ The texts may be stored in a task's status, so they have the moments of copies, 
 
 from collections.abc import Sequence
 
-from covey.derived.copy_advice import best_ways, newer_copies, older_files, survivors
+from covey.derived.copy_advice import best_ways, earlier_backup, newer_copies, older_files, survivors
 from covey.derived.known_copies import BACKUP_KINDS, CopyKind, KnownCopies, KnownCopy
 from covey.derived.lost_data import (
     backups_of,
@@ -68,7 +68,12 @@ def ways_among(known: KnownCopies, copies: Sequence[KnownCopy]) -> str:
 
 def ways_text(known: KnownCopies, volume: Volume) -> str:
     """Say how to get back the data of a volume that is lost or left behind; empty if there is no copy."""
-    return ways_among(known, survivors(known, volume)) or unconfirmed_text(known, volume)
+    copies = survivors(known, volume)
+    if (recovery := earlier_backup(known, volume, copies)) is None:
+        return ways_among(known, copies) or unconfirmed_text(known, volume)
+    others = ways_among(known, [each for each in copies if each.kind not in BACKUP_KINDS])
+    backup = f"restore a backup, if one was made ({advice_command(recovery, known.node_names)})"
+    return f"{others}, or {backup}" if others else backup
 
 
 def unconfirmed_text(known: KnownCopies, volume: Volume) -> str:

@@ -102,6 +102,18 @@ async def test_a_diverged_copy_is_not_called_better() -> None:
     assert cluster.serving() == NEW
 
 
+async def test_an_empty_start_is_not_told_to_take_a_discarded_backup_while_an_earlier_one_exists() -> None:
+    cluster = saved()
+    cluster.save()
+    await cluster.command("db", "00000001")
+    cluster.lose("c")
+    cluster.start_empty("svc-db")
+    cluster.settle()
+    (remedy,) = (each.remedy for each in problems_of(cluster) if each.key == "data-left:db")
+    assert "restore a backup, if one was made (covey node recover --replace db c)" in remedy
+    assert "the backup of" not in remedy
+
+
 async def test_discarded_files_are_not_advised_while_a_recovery_takes_a_backup() -> None:
     cluster = await after_a_return()
     cluster.save()
