@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
-from covey.model.objects import Task
+from covey.model.objects import Service, Task
 from covey.model.specs import ServiceSpec
 from tests.sim.checkers import InvariantViolation
 from tests.sim.containers import RunningContainer
@@ -80,6 +80,14 @@ class Ledger:
                 del self.held[key]
             else:
                 self.held[key] = Held(held.data, self._shares(key, spec))
+                if held.is_shared and stack.is_separate(spec):
+                    self._take_from_removed(held)
+
+    def _take_from_removed(self, shared: Held) -> None:
+        """Data that a service makes its own is no longer that of the removed services which once shared it."""
+        existing = {each.name for each in self.world.tables.all(Service)}
+        for key in [e for e, held in self.held.items() if held == shared and e.service not in existing]:
+            del self.held[key]
 
     def on_assignment(self, container: RunningContainer) -> None:
         """Decide which data a task is meant to have."""

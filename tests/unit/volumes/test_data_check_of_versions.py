@@ -7,7 +7,7 @@ from covey.model.objects import Timeline
 from covey.model.risks import RiskKind
 from covey.model.states import TaskState, UpdateState
 from manager.control.services.changes import roll_back_service
-from tests.support.planners.data_changes import folder, kinds, risks, service, started, updated, volume
+from tests.support.planners.data_changes import folder, kinds, on, risks, service, started, updated, volume
 from tests.support.planners.data_cluster import DataCluster, with_mounts
 from tests.support.planners.scenario import spec_with
 
@@ -105,6 +105,13 @@ def test_the_earlier_files_can_be_deployed_after_a_major_version_that_has_exited
     cluster.run(2)
     crash(cluster, 300)
     assert updated(cluster, lambda _: database("postgres:16")) == []
+
+
+def test_an_accepted_constraint_is_no_risk_of_a_later_image() -> None:
+    cluster = started(database("postgres:16.1"))
+    cluster.update("svc-db", lambda _: on("none")(database("postgres:16.2")))
+    cluster.run(2)
+    assert updated(cluster, lambda spec: spec_with(spec, ["image=postgres:16.3"])) == []
 
 
 def test_a_crash_hides_no_earlier_change_of_the_volume() -> None:
