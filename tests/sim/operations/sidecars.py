@@ -24,8 +24,13 @@ class SidecarsRunWithTheirOwners(Promise):
 
     def on_stop_signal(self, task_id: str) -> None:
         running = self.world.containers.running
+        if task_id not in running:
+            return
+        tasks = self.world.agent(running[task_id].node).tasks
+        if (record := tasks.records.get(task_id)) and record.has_old_files(tasks.assignments.told):
+            return  # "Run a sidecar" in the manual: what it wrote meanwhile would be given up
         for each in running.values():
-            if each.task.owner_id == task_id and task_id in running:
+            if each.task.owner_id == task_id:
                 raise InvariantViolation(f"{task_id} is stopped before its sidecar {each.task.id}")
 
     def soon(self, told: Told) -> Iterator[str]:
