@@ -45,7 +45,7 @@ from .restore_target import (
     target_at,
 )
 from .restore_warnings import open_way, overwrite_warnings
-from .sources import has_data, mounts_on
+from .sources import has_data
 
 
 class RestoredVolume(NamedTuple):
@@ -142,7 +142,7 @@ def plan_restore(
     names = [e.source for e in saved_mounts(target.spec)] if into else [e.series.source.volume for e in files]
     node = find_node(view, node_text) if node_text else choose_node(view, target, names)
     place = node.id if is_global_place(target.slot.place) else target.slot.place
-    mounts = mounts_on(target.spec, place, node) if target.service else {}
+    mounts = target.mounts_on(place, node)
     found = _by_path(original, target, files, mounts) if into else _by_name(target, files, mounts)
     spec = _as_dumped(target.spec, dump, is_own=not into)
     dumped = sorted(name for name, mount in mounts.items() if dumped_files(spec, mount.source))
@@ -252,7 +252,7 @@ def _paths_before(target: RestoreTarget) -> dict[str, str]:
 
     A name may be a template that includes the node, so it may differ on the node of the restore.
     """
-    plain = mounts_on(target.spec, target.slot.place, Node())
+    plain = target.mounts_on(target.slot.place, Node())
     return {name: mount.target for name, mount in plain.items()} | {
         each.volume.name: each.mount.target for each in target.slot.bound
     }
@@ -308,7 +308,7 @@ def _with_storage(
         return {each for each in found if "{{" not in each}
 
     place = "1" if is_global_place(original.slot.place) else original.slot.place
-    theirs = {*storage(original.spec.task.container.mounts), *mounts_on(original.spec, place, plan.node)}
+    theirs = {*storage(original.spec.task.container.mounts), *original.mounts_on(place, plan.node)}
     touched = {each.name for each in plan.volumes} | storage(e.mount for e in plan.volumes if e.mount)
     if loads_outside:
         touched |= storage(each for each in target.spec.task.container.mounts if not each.read_only)

@@ -12,7 +12,7 @@ from covey.model.binding_owners import services_of
 from covey.model.names import listed, node_name
 from covey.model.objects import BackupSeries, BackupSource, Binding, Node, Revision, Service, Task, Volume
 from covey.model.services.slot_key import is_global_place, slot_number
-from covey.model.specs import ServiceSpec
+from covey.model.specs import Mount, ServiceSpec
 from covey.model.states import NodeState, VolumeState
 from covey.model.updates.stable_revision import stable_revision
 from manager.scheduler.feasibility import fits_once_stopped
@@ -24,7 +24,7 @@ from manager.volumes.homes import Indexed, homes_of
 from manager.volumes.restores import is_restoring
 from manager.volumes.upgrade import VOLUMES_SINCE
 
-from .sources import SlotVolumes, database_volumes, has_data, slot_at, slots_of
+from .sources import SlotVolumes, database_volumes, has_data, mounts_on, slot_at, slots_of
 
 
 class NoEmptyNode(FailedPrecondition):
@@ -47,6 +47,10 @@ class RestoreTarget(NamedTuple):
     def shown(self) -> str:
         """The name of the slot."""
         return slot_name(BackupSource(self.name, self.slot.place)) if self.slot.place else self.name
+
+    def mounts_on(self, place: str, node: Node) -> dict[str, Mount]:
+        """See `sources.mounts_on`. A service that does not exist has none."""
+        return {} if self.service is None else mounts_on(self.service, self.spec, place, node)
 
     def nodes_in_use(self, view: View) -> list[Node]:
         """List the ready nodes that have a sound volume of the slot or, if it has no volumes, its task."""
@@ -197,7 +201,7 @@ def target_at(view: View, name: str, service: Service | None, place: str) -> Res
     if service is None:
         return RestoreTarget(name, None, ServiceSpec(), SlotVolumes(place, None))
     spec = stable_revision(view, service).spec
-    absent = slot_at(view, spec, place, None) if is_global_place(place) else SlotVolumes(place, None)
+    absent = slot_at(view, service, spec, place, None) if is_global_place(place) else SlotVolumes(place, None)
     slot = next((each for each in slots_of(view, service, spec) if each.place == place), absent)
     if slot.bound and not uses_own_node(
         spec

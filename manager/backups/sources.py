@@ -111,9 +111,9 @@ def best_tasks(view: View, service: Service, spec: ServiceSpec) -> dict[str, Tas
     return {place_name(spec.mode.kind, each): each for each in ordered}
 
 
-def mounts_on(spec: ServiceSpec, place: str, node: Node) -> dict[str, Mount]:
+def mounts_on(service: Service, spec: ServiceSpec, place: str, node: Node) -> dict[str, Mount]:
     """Return the mounts that backups are of, by the names that their volumes have for a slot on a node."""
-    task = Task(slot=slot_number(place), node_id=node.id)
+    task = Task(service_id=service.id, slot=slot_number(place), node_id=node.id)
     return {volume_name(mount, spec, task, node): mount for mount in saved_mounts(spec)}
 
 
@@ -126,17 +126,15 @@ def slots_of(view: View, service: Service, spec: ServiceSpec) -> list[SlotVolume
         idle = set(map(owning_slot, own)) - {None} or (set() if tasks else {1})
     elif service.stopped and not mode.kind.everywhere:
         idle = set(range(1, mode.replicas + 1))
-    slots = (slot_at(view, spec, place, tasks.get(place)) for place in sorted({*tasks, *map(str, idle)}))
+    slots = (slot_at(view, service, spec, e, tasks.get(e)) for e in sorted({*tasks, *map(str, idle)}))
     return [each for each in slots if each.task or each.bound]
 
 
-def slot_at(view: View, spec: ServiceSpec, place: str, task: Task | None) -> SlotVolumes:
+def slot_at(view: View, service: Service, spec: ServiceSpec, place: str, task: Task | None) -> SlotVolumes:
     """Return a slot with the volumes that its backups are of."""
     node_id = place if is_global_place(place) else task.node_id if task else ""
-    saved, bound = (
-        saved_mounts(spec),
-        bound_mounts(Indexed(view), spec, Task(slot=slot_number(place), node_id=node_id)),
-    )
+    any_task = Task(service_id=service.id, slot=slot_number(place), node_id=node_id)
+    saved, bound = saved_mounts(spec), bound_mounts(Indexed(view), spec, any_task)
     by_name = {each.volume.name: each for each in bound if each.mount in saved}
     return SlotVolumes(place, task, [by_name[name] for name in sorted(by_name)])
 
@@ -184,7 +182,7 @@ def _items_of_slot(
             items.append(item._replace(generation=_generations([volume])))
     if dumped:
         lineage, node_id, generation = "+".join(e.id for e in dumped), dumped[0].home, _generations(dumped)
-    elif has_dump(spec) and slot.task is not None and not _needs_volumes(view, spec, slot):
+    elif has_dump(spec) and slot.task is not None and not _needs_volumes(view, service, spec, slot):
         lineage, node_id = _lineage_without_volumes(spec, slot.task), slot.task.node_id
         generation = str(service.dumps_loaded or "")
     else:
@@ -280,7 +278,7 @@ def database_volumes(view: View, service: Service, slot: int, *, all_written: bo
     if (server := database_server(spec, view.find(Task, BY_SERVICE, service.id))) is None:
         return set()
     mounts = writable_mounts(spec) if all_written else server.mounts
-    return {volume_name(each, spec, Task(slot=slot), Node()) for each in mounts}
+    return {volume_name(each, spec, Task(service_id=service.id, slot=slot), Node()) for each in mounts}
 
 
 def cluster_items(view: View, cluster: Cluster) -> list[BackupItem]:
@@ -296,7 +294,7 @@ def cluster_items(view: View, cluster: Cluster) -> list[BackupItem]:
     )
 
 
-def _needs_volumes(view: View, spec: ServiceSpec, slot: SlotVolumes) -> bool:
+def _needs_volumes(view: View, service: Service, spec: ServiceSpec, slot: SlotVolumes) -> bool:
     """Tell whether the dump of a slot stands for local volumes, even if it is not bound to them yet.
 
     A volume on a file server is not local, but only its node can tell. Until the node has reported that, it counts.
@@ -304,7 +302,7 @@ def _needs_volumes(view: View, spec: ServiceSpec, slot: SlotVolumes) -> bool:
     node, dumped = view.get(Node, slot.task.node_id) if slot.task else None, dumped_mounts(spec)
     if node is None:
         return bool(dumped)
-    names = (name for name, mount in mounts_on(spec, slot.place, node).items() if mount in dumped)
+    names = (name for name, mount in mounts_on(service, spec, slot.place, node).items() if mount in dumped)
     return not all(
         each is not None and each.is_remote for each in (at_place(view, node.id, e) for e in names)
     )

@@ -281,7 +281,7 @@ class _Planner:
         if (
             known.has_ended
             and slot.waits
-            and not set(known.volumes).issubset(mounts_on(slot.spec, place, node))
+            and not set(known.volumes).issubset(mounts_on(slot.service, slot.spec, place, node))
         ):
             return False
         target = own_target(view, source)

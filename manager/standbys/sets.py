@@ -139,7 +139,7 @@ def _specs(view: View, service: Service) -> tuple[ServiceSpec, ServiceSpec]:
 def _covered_volumes(view: View, service: Service, spec: ServiceSpec) -> Iterator[Volume]:
     """Yield the volumes of the slots that have run, as soon as their homes have made them."""
     mounts, bindings = covered_mounts(spec), view.find(Binding, BY_SERVICE, service.name)
-    slots = {*range(1, (spec.mode.replicas or 1) + 1), *own_slots(spec, bindings)}
+    slots = {*range(1, (spec.mode.replicas or 1) + 1), *own_slots(service, spec, bindings)}
     for slot in sorted(slots):
         for mount, binding, volume in bound_mounts(
             Indexed(view), spec, Task(service_id=service.id, slot=slot)

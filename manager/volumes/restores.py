@@ -37,7 +37,9 @@ def restoring_volumes(view: View, service: Service, slot: int | None = None) -> 
         slots = [number for each, number in slots_of(Indexed(view), volume) if each.id == service.id]
         if spec.mode.kind.everywhere or not view.find(Binding, BY_VOLUME, volume.name):
             node, mounts = view.get(Node, volume.home) or Node(), local_mounts(spec)
-            tasks = (Task(slot=each, node_id=node.id) for each in range(spec.mode.replicas + 1))
+            tasks = (
+                Task(service_id=service.id, slot=n, node_id=node.id) for n in range(spec.mode.replicas + 1)
+            )
             slots += (
                 t.slot for t in tasks if any(volume_name(e, spec, t, node) == volume.name for e in mounts)
             )

@@ -69,6 +69,7 @@ class Copies:
         self.by_id = {each.id: Copy(each, self._node_name(each.node_id)) for each in rows}
         self._has_locations = bool(self.by_id)
         services = sorted((each for each in view.all(Service) if not each.pending_delete), key=lambda e: e.id)
+        self._service_ids = {each.name: each.id for each in services}
         self.specs = {e.name: found.spec for e in services if (found := view.get(Revision, e.revision_id))}
         for copy in self.by_id.values():
             copy.left_by += (each for each in copy.old.former_claims if each.service in copy.old.left_by)
@@ -141,7 +142,8 @@ class Copies:
         spec, node = self.specs.get(claim.service), self._view.get(Node, copy.old.node_id) or Node()
         if spec is None:
             return Use(copy, claim)
-        mounts, task = (each for each in spec.task.container.mounts if each.source), Task(slot=claim.slot)
+        mounts = (each for each in spec.task.container.mounts if each.source)
+        task = Task(service_id=self._service_ids[claim.service], slot=claim.slot)
         return Use(copy, claim, tuple(e for e in mounts if volume_name(e, spec, task, node) == copy.old.name))
 
     def _last_tasks(self) -> list[Task]:

@@ -33,7 +33,7 @@ from covey.wording.advice import advice_command
 from covey.wording.known_copies import copy_notes, moment_text
 from manager.backups.known_series import without_earlier_series
 from manager.backups.restore_target import RestoreTarget, target_at
-from manager.backups.sources import mounts_on, slots_of
+from manager.backups.sources import slots_of
 from manager.control.recovery_choice import (
     best_series,
     later_advice,
@@ -85,7 +85,7 @@ def slot_data(view: View, service: Service, place: str) -> SlotData:
     bound = [e for e in (*target.slot.volumes, *(read if number else ())) if not is_folder(e.name)]
     taken = [each.mount for each in target.slot.bound]
     volumes: dict[str, Volume | None] = {each.name: each for each in bound}
-    volumes |= {name: None for name, e in mounts_on(target.spec, place, node).items() if e not in taken}
+    volumes |= {name: None for name, e in target.mounts_on(place, node).items() if e not in taken}
     is_unloaded = place in service.unloaded
     written = [e for e in bound if counts_as_written(view, e, view.find(Task, BY_NODE, e.home))]
     gone = [each for each in bound if is_lost(view, each)]

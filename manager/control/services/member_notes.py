@@ -1,18 +1,19 @@
 """Warns of members of clustered software that start on their old data with new addresses. Pure."""
 
 from covey.model.names import listed
-from covey.model.objects import Binding, Node, Task, Volume
+from covey.model.objects import Binding, Node, Service, Task, Volume
 from covey.model.specs import ServiceSpec
 from covey.model.volumes import has_members, member_mounts, volume_name
-from manager.store.view import BY_VOLUME, View
+from manager.store.view import BY_NAME, BY_VOLUME, View
 
 
 def address_warnings(view: View, spec: ServiceSpec) -> list[str]:
     """The addresses are kept in the bindings, which end when a volume is removed, even if its files come back."""
     if not (has_members(spec) and spec.task.networks):
         return []
+    service_id = next((each.id for each in view.find(Service, BY_NAME, spec.name)), "")
     names = (
-        volume_name(mount, spec, Task(slot=slot), Node())
+        volume_name(mount, spec, Task(service_id=service_id, slot=slot), Node())
         for slot in range(1, spec.mode.replicas + 1)
         for mount in member_mounts(spec)
     )

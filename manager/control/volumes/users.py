@@ -78,14 +78,15 @@ def bound_slots(view: View, among: Iterable[Service] | None = None) -> list[Boun
     return [slot for some in slots.values() for slot in some if slot.volumes]
 
 
-def own_slots(spec: ServiceSpec, bindings: Iterable[Binding]) -> set[int]:
+def own_slots(service: Service, spec: ServiceSpec, bindings: Iterable[Binding]) -> set[int]:
     """Return the slots of a service that own one of these bindings, or have their number in its name."""
     found, mounts = set[int](), member_mounts(spec)
     for binding in bindings:
         if owning_service(binding) == spec.name and (slot := owning_slot(binding)) is not None:
             found.add(slot)
         for slot in map(int, re.findall("[0-9]{1,9}", binding.name) if mounts else ()):
-            if any(volume_name(each, spec, Task(slot=slot), Node()) == binding.name for each in mounts):
+            task = Task(service_id=service.id, slot=slot)
+            if any(volume_name(each, spec, task, Node()) == binding.name for each in mounts):
                 found.add(slot)
     return found
 
@@ -97,7 +98,7 @@ def _slots_of(view: View, service: Service) -> Iterator[BoundSlot]:
         return
     group = read_group(view, (service.id, revision.id))
     assert group is not None, "it has that revision"
-    by_slot = {number: list[Task]() for number in own_slots(spec, bindings)}
+    by_slot = {number: list[Task]() for number in own_slots(service, spec, bindings)}
     if bindings and spec.mode.kind.job:  # also between its runs
         by_slot.setdefault(
             min((each.slot for each in view.find(Task, BY_SERVICE, service.id)), default=0), []

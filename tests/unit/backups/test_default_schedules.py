@@ -138,6 +138,17 @@ def test_a_change_during_a_backup_of_the_state_is_saved_by_the_next_leader(clust
     assert cluster.made(20) == [STATE]
 
 
+def test_the_anonymous_volumes_of_a_project_are_saved(cluster: NamedCluster) -> None:
+    """Their names have the id of the service."""
+    names = {"/files": kept_volume_name("app", "/files", "1")}
+    cluster.update(
+        id := cluster.deploy("app", "", mount("named")), lambda spec: with_kept_volumes(spec, names)
+    )
+    cluster.run(10)
+    kept = names["/files"].replace("{{.Task.Slot}}", "1").replace("{{.Service.ID}}", id)
+    assert cluster.night() == [("app", kept), ("app", "named")]
+
+
 def test_the_default_leaves_out_what_says_none_is_separate_or_ends_with_its_task(
     cluster: NamedCluster,
 ) -> None:
