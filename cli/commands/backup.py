@@ -8,7 +8,7 @@ from typing import BinaryIO
 import click
 from click import echo
 
-from cli.app import print_error, print_notes, print_warnings, run
+from cli.app import SomeFailedError, print_error, print_notes, print_warnings, run
 from cli.backup_coverage import show_coverage
 from cli.backup_files import copy_files, list_files
 from cli.dependent_restarts import DependentRestarts, no_restart_option
@@ -26,7 +26,6 @@ from covey.io.text_files import decode_text
 from covey.io.waiting import Poll
 from covey.model.backups import IMAGES, STATE, SeriesEntry, slot_name, source_text
 from covey.model.objects import BackupSeries, Cluster
-from covey.model.quantity import counted
 from covey.wording.backups import backups_table, omission_warnings, series_table
 
 RUN_POLL_S = 0.25
@@ -199,7 +198,9 @@ def run_(host: Host, services: tuple[str, ...], own: bool, detach: bool) -> None
             if detach:
                 echo("\n".join(each.id for each in asked))
             elif failed := await _wait_for_attempts(client, asked):
-                raise FailedPrecondition(f"{failed} of {counted(len(asked), 'backup')} failed")
+                if len(asked) == 1:
+                    raise SomeFailedError
+                raise FailedPrecondition(f"{failed} of {len(asked)} backups failed")
 
     run(work)
 

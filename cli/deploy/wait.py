@@ -145,7 +145,7 @@ class _ReleaseWait:
 
         def show(step: StackStep, moment: Progress) -> None:
             state, detail = assess_service(moment, _goal(step), step.revision_before), moment.detail
-            closed = closed_route_of(moment).partition(";")[0]
+            closed = closed_route_of(moment)
             display.update(
                 step.name,
                 replace(state, converged=False, summary=f"waiting, as {closed}") if closed else state,

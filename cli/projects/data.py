@@ -174,8 +174,8 @@ def _how_to_save(files: Sequence[UnkeptFiles]) -> str:
 
 
 def note_tied_services(host: Host, steps: Collection[StackStep]) -> None:
-    """Say which of the created and updated services stay on their nodes, though their files name no volume."""
-    changed = {step.id for step in steps if step.action is not StackAction.KEEP}
+    """Say which of the created services stay on their nodes, though their files name no volume."""
+    changed = {step.id for step in steps if step.action is StackAction.CREATE}
 
     async def work() -> list[ServiceSpec]:
         async with connect(host) as cluster:

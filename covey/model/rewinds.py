@@ -9,7 +9,8 @@ class RewindStatus(Struct, frozen=True):
     """A service, and what a rewind of its data means for others.
 
     `planned` are its dependents as they are now; `rewind.dependents` are those of the last rewind. `neighbours` are the
-    other running services of its stack. It `is_starting` if a rewind is due, and its tasks wait for nobody.
+    other running services of its stack, but for those that it depends on. It `is_starting` if a rewind is due, and
+    its tasks wait for nobody.
     """
 
     service: str = ""

@@ -34,7 +34,8 @@ def of_managers(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         yield from _of_disk(managers)
         yield from _of_quorum(facts, managers)
         yield from _of_members(managers)
-        yield from _of_numbers(managers)
+        if managers.leader is not None:  # or no role can change
+            yield from _of_numbers(managers)
 
 
 def expiring_root(facts: ProblemFacts) -> Iterator[ClusterProblem]:

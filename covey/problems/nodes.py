@@ -23,7 +23,7 @@ from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import age, data_size, duration_text
 from covey.model.reasons import NodeReason
 from covey.model.released_texts import node_reason
-from covey.model.states import AdviceKind, Availability, NodeState, VolumeState
+from covey.model.states import AdviceKind, Availability, NodeRole, NodeState, VolumeState
 from covey.model.updates.stable_revision import stable_revision
 from covey.wording.advice import advice_command
 from covey.wording.nodes import JOIN_AGAIN, end_reboot_command, expired_causes
@@ -81,13 +81,14 @@ def _if_lost(facts: ProblemFacts, node: Node, word: str) -> str:
         if names
         else ""
     )
-    if not backups:
+    steps = [f"`covey node demote {word}`"] if node.spec.role is NodeRole.MANAGER else []
+    if not (backups or steps):
         return f"{left}If it is lost for good, `covey node rm {word}` removes it"
-    recover = advice_command(Advice(AdviceKind.RECOVER, node_id=node.id), facts.copies.node_names)
-    return (
-        f"{left}It has the data of {listed([f'{name} ({text})' for name, text in backups.items()])}. "
-        f"If it is lost for good, run `{recover}`, and only then `covey node rm {word}`"
-    )
+    if backups:
+        left += f"It has the data of {listed([f'{name} ({text})' for name, text in backups.items()])}. "
+        recover = advice_command(Advice(AdviceKind.RECOVER, node_id=node.id), facts.copies.node_names)
+        steps.insert(0, f"`{recover}`")
+    return f"{left}If it is lost for good, run {' and '.join(steps)}, and only then `covey node rm {word}`"
 
 
 def _best_copy(facts: ProblemFacts, copies: Sequence[Volume], *, is_replaceable: bool) -> str:

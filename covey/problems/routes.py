@@ -8,6 +8,8 @@ requests, and end when most are answered again, or 10 minutes after the last one
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from covey import limits
 from covey.model.names import listed, node_name
 from covey.model.nodes.node_troubles import trouble_name
@@ -58,7 +60,13 @@ def failing(facts: ProblemFacts) -> Iterator[ClusterProblem]:
                     service, seen, first_keys.get(route.target_port, service_key(service.name))
                 )
                 first_keys.setdefault(route.target_port, problem.key)
-                yield problem
+                yield replace(problem, remedy="") if _is_on_down_nodes(facts, service) else problem
+
+
+def _is_on_down_nodes(facts: ProblemFacts, service: Service) -> bool:
+    """Then the problems of those nodes have the remedy."""
+    nodes = {each.node_id for each in facts.view.tasks_of(service.id) if each.desired_state.wants_up} - {""}
+    return bool(nodes) and nodes <= facts.down.keys()
 
 
 def failing_key(route: str) -> str:

@@ -138,6 +138,8 @@ def left_data(facts: ProblemFacts) -> Iterator[ClusterProblem]:
         back = ways_text(facts.copies, first)
         if is_folder(first.name) and first.fault is not VolumeFault.NODE_REMOVED:
             back = f"give it the constraint node.hostname=={first.home_name}"
+        if not back and all(each.fault is VolumeFault.NODE_REMOVED for each in left.values()):
+            continue  # the removal has given it up, and nothing is left to decide
         yield ClusterProblem(
             f"data-left:{name}",
             ProblemKind.DATA_LEFT,

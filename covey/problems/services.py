@@ -271,7 +271,10 @@ class ServiceCheck:
 
     def _failing(self) -> ClusterProblem | None:
         looping = crash_loops(self._live, self._facts.now_ns)
-        if not (self.failures or looping):
+        # A container that is lost once, as by a reboot, says nothing of the service.
+        if not looping and all(
+            e.status.reason == TaskReason.LOST and not e.quick_ends for e in self.failures
+        ):
             return None
         cause = (
             f"a task has failed: {_how(self.failures[0])}"

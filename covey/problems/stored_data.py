@@ -1,13 +1,15 @@
 """The problems of the cluster's images and volumes."""
 
+from collections import defaultdict
 from collections.abc import Iterator
 
 from covey.derived.doubts import likeliest_first, rivals
 from covey.derived.lost_data import for_writer
 from covey.model.images.image_copies import available_holders, copies_needed, shortage_words
 from covey.model.names import listed
-from covey.model.objects import Advice, Binding, Volume
+from covey.model.objects import Advice, Binding, ClusterImage, Volume
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
+from covey.model.quantity import plural
 from covey.model.states import AdviceKind, NodeRole, VolumeFault
 from covey.model.volume_states import IN_DOUBT, MISSING
 from covey.wording.advice import advice_command, advice_text, hint_text
@@ -20,12 +22,17 @@ _CHOICES = (AdviceKind.USE, AdviceKind.REMOVE)
 
 
 def images_without_copies(facts: ProblemFacts) -> Iterator[ClusterProblem]:
-    """Find the images that lack copies, the worst first."""
+    """Find the images that lack copies, the worst first. One stands for all that an outage has left with one copy."""
     images = list(facts.view.images_in_use())
     needed = copies_needed(facts.nodes) if images else 0
     counted = ((len(available_holders(facts.view, image)), image) for image in images)
+    groups = defaultdict[str, list[tuple[int, ClusterImage]]](list)
     for copies, image in sorted((e for e in counted if e[0] < needed), key=lambda e: (e[0], e[1].title)):
+        groups[(facts.outage_of(image.holders) if copies else "") or image.id].append((copies, image))
+    for (copies, image), *others in groups.values():
         cause, remedy = shortage_words(facts.view, image)
+        if titles := [each.title for _, each in others]:
+            cause += f", and {listed(titles)} also {plural(len(titles), 'has', 'have')} only one"
         yield ClusterProblem(
             f"image:{image.id}",
             ProblemKind.IMAGE_COPIES,

@@ -498,7 +498,7 @@ def rm(host: Host, nodes: tuple[str, ...], force: bool) -> None:
             async def remove(name: str) -> str:
                 found = await find_node(cluster, host, name)
                 volumes = await cluster.remove_node(found.id, force, warn=print_warnings)
-                print_warnings(forgotten_lines(node_name(found), volumes))
+                print_notes(forgotten_lines(node_name(found), volumes))
                 return name
 
             await for_each(nodes, remove)

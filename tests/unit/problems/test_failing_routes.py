@@ -53,6 +53,17 @@ def test_a_route_fails_once_however_many_nodes_see_it() -> None:
     assert for_planners(cluster.tables.get(Node, "b").description) == before
 
 
+def test_a_route_to_a_lost_node_has_no_remedy_of_its_own() -> None:
+    cluster = DataCluster(ingress=True)
+    api = cluster.deploy_on_c("api")
+    cluster.update(api, lambda spec: replace(spec, endpoint=routes(81, "api.test")))
+    cluster.run(10)
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.run(5)
+    report(cluster, "a", 5, route_faults=(REFUSED,))
+    assert [each.remedy for each in problems_of(cluster) if each.key == "route:api.test"] == [""]
+
+
 def test_a_report_of_another_port_or_of_a_stopped_service_does_not_count() -> None:
     cluster, api = routed()
     report(cluster, "a", 5, route_faults=(REFUSED, RouteFault("gone.test", 81, "refused")))

@@ -10,11 +10,12 @@ from msgspec.structs import replace
 from cli.show.problems import problem_lines
 from covey import limits
 from covey.model.nodes.conditions import DISK_FULL, EFFECT_EXCLUDE, PATH_BLOCKED
-from covey.model.objects import JobRun, NodeCondition, ScheduleState
+from covey.model.objects import ClusterImage, JobRun, Node, NodeCondition, ScheduleState
 from covey.model.problem import ClusterProblem, ProblemKind
 from covey.model.reasons import TaskReason
 from covey.model.specs import Schedule
-from covey.model.states import Availability, HealthState, NodeState, RunState, TaskState
+from covey.model.states import Availability, HealthState, NodeRole, NodeState, RunState, TaskState
+from manager.control.nodes import remove_node
 from tests.support.planners.data_cluster import DataCluster, mount
 from tests.support.planners.problems import problems_of, summary
 from tests.support.planners.scenario import FRESH, spec_with
@@ -98,6 +99,45 @@ def test_a_drained_node_that_is_down_is_advice_unless_a_service_needs_it() -> No
     cluster.stop(db)
     cluster.run(1)
     assert summary(cluster) == [f"node-down:{node} node-down advice"]
+
+
+def test_a_lost_manager_is_to_be_demoted_before_its_removal() -> None:
+    cluster = DataCluster()
+    cluster.set_node("c", NodeState.DOWN)
+    node = cluster.tables.get(Node, "c")
+    cluster.write(lambda draft: draft.put(replace(node, spec=replace(node.spec, role=NodeRole.MANAGER))))
+    assert problems_of(cluster)[0].remedy.endswith("`covey node demote c`, and only then `covey node rm c`")
+
+
+def test_one_problem_stands_for_the_images_of_a_lost_node() -> None:
+    cluster = DataCluster()
+    for name in ("one", "two", "three"):
+        image = ClusterImage(id=name, names=(f"{name}:1",), holders=("a", "c"))
+        cluster.write(lambda draft, image=image: draft.put(image))
+    cluster.set_node("c", NodeState.DOWN)
+    (found,) = (each for each in problems_of(cluster) if each.kind == ProblemKind.IMAGE_COPIES)
+    assert found.cause.endswith("on a, and three:1, two:1 also have only one")
+
+
+def test_a_container_that_a_reboot_has_taken_is_no_failure_of_its_service() -> None:
+    cluster = DataCluster()
+    web = create(cluster, "web", "restart-delay=1s")
+    cluster.run(120)
+    cluster.report(cluster.running(web)[0], TaskState.FAILED, "lost", reason=TaskReason.LOST)
+    assert not any(moments(cluster, 5))
+
+
+def test_data_is_no_longer_missed_once_its_node_is_removed_and_no_copy_is_left() -> None:
+    cluster = DataCluster()
+    db = cluster.deploy_on_c()
+    cluster.set_node("c", NodeState.DOWN)
+    cluster.run(5)
+    cluster.start_empty(db)
+    cluster.run(5)
+    assert "data-left:db" in [each.key for each in problems_of(cluster)]
+    cluster.write(lambda draft: remove_node(draft, "c", force=False))
+    cluster.run(5)
+    assert "data-left:db" not in [each.key for each in problems_of(cluster)]
 
 
 def test_a_crash_loop_keeps_its_key_and_quotes_no_error() -> None:

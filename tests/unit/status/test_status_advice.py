@@ -70,7 +70,8 @@ def test_of_two_managers_one_is_no_majority() -> None:
     found = facts(manager(1, leader=False), manager(2, NO))
     assert not found.has_quorum
     assert "1 of 2 managers does not answer" in advise(found)[0]
-    assert "2 managers tolerate the loss of none, no more than 1 would" in advise(found)[1]
+    assert len(advise(found)) == 1, "no role can change now"
+    assert "2 managers tolerate the loss of none" in advise(facts(manager(1, leader=True), manager(2)))[0]
 
 
 @pytest.mark.parametrize(

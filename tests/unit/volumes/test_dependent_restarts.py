@@ -61,6 +61,13 @@ def shop() -> Shop:
     return Shop()
 
 
+def test_what_a_service_depends_on_is_not_named_for_a_restart(shop: Shop) -> None:
+    shop.client("cache", on="")
+    shop.client("other", on="")
+    shop.client("db", on="cache")
+    assert shop.status().neighbours == ("other",)
+
+
 def switch(shop: Shop, db: str) -> None:
     shop.lose()
     shop.recover_all()
