@@ -149,13 +149,19 @@ def dump_or_files(all_series: Sequence[SeriesEntry]) -> list[SeriesEntry]:
 
 
 def _continues_in_another(series: SeriesEntry, others: Sequence[SeriesEntry]) -> bool:
-    """Tell whether a series of dumps has ended, and a later series among `others` has the dumps of the same data.
+    """Tell whether a series has ended, and a later one among `others` has the backups of the same data.
 
-    That happens when the dumps come to cover fewer of the slot's volumes, because the lineages of the covered volumes
-    are part of the name of the series.
+    Up to 0.8.0, each replica saved a shared volume in a series of its own. And dumps begin a new series when they come
+    to cover fewer of the slot's volumes, because the lineages of those are part of its name.
     """
     source = series.source
-    return not source.volume and any(
+    if source.volume:
+        return bool(source.lineage) and any(
+            replace(each.source, place=source.place) == source
+            and is_later(newest_backup(each), newest_backup(series))
+            for each in others
+        )
+    return any(
         replace(each.source, lineage=source.lineage) == source
         and set(each.source.lineages) < set(source.lineages)
         and is_later(each.backups[-1], series.backups[-1])

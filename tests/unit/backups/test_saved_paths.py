@@ -43,6 +43,17 @@ def test_the_deepest_mount_has_a_path(name: str, path: str, above: bool, ids: li
     assert [each.backup.id for each in chosen] == ids
 
 
+def test_the_series_of_replicas_with_one_volume_are_no_choice() -> None:
+    shared = [
+        SeriesEntry(
+            f"s{slot}", BackupSource("app", slot, "up", "same"), backups=(Backup(slot, at_ns, path="/up"),)
+        )
+        for slot, at_ns in (("1", 9), ("2", 5))
+    ]
+    chosen = [choose_for_path(shared, name, b"/up/a", above=False) for name in ("app", "app.2")]
+    assert [[each.backup.id for each in some] for some in chosen] == [["1"], ["2"]]
+
+
 @pytest.mark.parametrize(
     ("name", "path", "said"),
     [
