@@ -170,8 +170,7 @@ class World(Group):
             disk.full, disk.slow_s = False, 0.0
         for id in {1, 2, 3} - self.members.keys():
             await self.boot(id)
-        leader = await self.leader()
-        await leader.propose([b"%d" % self.written])
+        leader = await wait_until_async("a write after the faults", self._write_once, details=self.describe)
         await wait_until_async(
             "the members to converge",
             lambda: (
@@ -181,6 +180,16 @@ class World(Group):
             20,
             self.describe,
         )
+
+    async def _write_once(self) -> Replica | None:
+        """Return the leader that has committed a new number. One from before the healing may still be deposed."""
+        leader = await self.leader()
+        self.written += 1
+        try:
+            await leader.propose([b"%d" % (self.written - 1)])
+        except (errors.NotLeader, errors.Unavailable):
+            return None
+        return leader
 
     def describe(self) -> str:
         """Describe the state of each member, for failure messages."""
