@@ -7,7 +7,7 @@ import pytest
 from covey.io.user_namespaces import FIRST_ID
 from tests.apps.app_cluster import DevAppCluster
 from tests.apps.blog import Blog
-from tests.apps.sample import traffic
+from tests.apps.sample import traffic, warnings_in
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 
@@ -18,7 +18,7 @@ def test_a_week_of_the_blog(dev: DevAppCluster, tmp_path: Path) -> None:
     blog.install()
 
     with traffic({blog.post: 2, blog.upload: 1}):
-        assert "depend on that one node" in blog.covey("compose", "scale", "wordpress=3")
+        assert warnings_in(blog.covey("compose", "scale", "wordpress=3")) == []
         before = len(blog.uploads)
         dev.until("uploads to all replicas", lambda: len(blog.uploads) >= before + 9)
         blog.covey("service", "update", "--force", "blog_wordpress")

@@ -2,8 +2,8 @@
 
 This installs the last release on three hosts with Btrfs and no safety option, and deploys the samples of the shop, the
 blog and etcd. Backups go to a fourth host by SFTP. It upgrades the cluster to your checkout, which a host builds, takes
-the changelog's steps, and turns encryption on. It gives the shop standbys, and has Covey keep the address records by which
-the clients find the hosts. Then it plays the events of `tests/month/events.py` for 45 minutes, such as releases,
+the changelog's steps, and turns encryption on. It gives the shop standbys, and has Covey keep the address records by
+which the clients find the hosts. Then it plays the events of `tests/month/events.py` for 45 minutes, such as releases,
 patches and lost hosts. Clients write to all three applications during the upgrade and each event.
 
 After each event, every host must serve all applications, with no repair but what Covey advises. Every acknowledged row

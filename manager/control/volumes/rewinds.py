@@ -31,7 +31,8 @@ def list_rewinds(view: View, services: Sequence[str], volumes: Sequence[str]) ->
         if not (spec.mode.kind.job or spec.one_off):
             dependents = tuple(find_dependents(view, service, spared=False))
             # One that had no task when the others were restarted has started afresh, and is no mere neighbour.
-            related = {service.name, *(each.service for each in (*dependents, *spec.depends_on))}
+            related = {service.name, *(each.service for each in dependents)}
+            related |= {each.service for each in spec.depends_on}
             found.append(
                 RewindStatus(
                     service.name,
