@@ -32,7 +32,7 @@ def list_rewinds(view: View, services: Sequence[str], volumes: Sequence[str]) ->
             dependents = tuple(find_dependents(view, service, spared=False))
             # One that had no task when the others were restarted has started afresh, and is no mere neighbour.
             related = {service.name, *(each.service for each in dependents)}
-            related |= {each.service for each in spec.depends_on}
+            related |= _depended_on(view, service)
             found.append(
                 RewindStatus(
                     service.name,
@@ -56,6 +56,16 @@ def spare_dependents(draft: Draft, names: Iterable[str], *, spares: bool) -> Non
 def _named(view: View, names: Iterable[str]) -> list[Service]:
     found = {each.name: each for name in names for each in view.find(Service, BY_NAME, name)}
     return [found[name] for name in sorted(found)]
+
+
+def _depended_on(view: View, service: Service) -> set[str]:
+    """Name the services that one depends on, also through others. They remember nothing of its data."""
+    found, queue = set[str](), [service]
+    for each in queue:  # the loop appends to it
+        new = {one.service for one in stable_revision(view, each).spec.depends_on} - found
+        found |= new
+        queue += _named(view, new)
+    return found
 
 
 def _running_in(view: View, stack: str) -> list[str]:

@@ -64,7 +64,8 @@ def shop() -> Shop:
 def test_what_a_service_depends_on_is_not_named_for_a_restart(shop: Shop) -> None:
     shop.client("cache", on="")
     shop.client("other", on="")
-    shop.client("db", on="cache")
+    shop.client("queue", on="cache")
+    shop.client("db", on="queue")
     assert shop.status().neighbours == ("other",)
 
 
