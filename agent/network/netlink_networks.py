@@ -17,7 +17,6 @@ from agent.audit_result import AuditResult, merge_results
 from covey.errors import CoveyError
 from covey.io.clock import now_ms
 from covey.io.netns import PinnedProcess
-from covey.model.networks.encryption import VPN
 from covey.model.networks.tables import NetworkTable
 from covey.model.objects import Network, NetworkRepair, Subnet
 
@@ -82,8 +81,9 @@ class NetlinkNetworks:
         def work() -> None:
             unblocked = state.unblock([network.id], now_ms())
             known = state.phase is Phase.CURRENT and state.networks.get(network.id) == network
-            if (state.networks.get(network.id, network).protection == VPN) != (network.protection == VPN):
-                state.forget_kernel()  # it concerns the node's own firewall, too
+            before = state.networks.get(network.id, network)
+            if (before.protection, before.spec.options) != (network.protection, network.spec.options):
+                state.forget_kernel()  # it also concerns the node's firewall, and the MTU of tasks on ingress
             if unblocked or not known:
                 self._replace(state.networks, network.id, network)
                 state.blocked.check([network.id])

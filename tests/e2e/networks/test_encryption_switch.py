@@ -45,12 +45,14 @@ def readable(dev: DevCluster, opened: list[OpenConnection]) -> list[bool]:
 
 
 def test_a_switch_hides_the_traffic_and_breaks_no_connection(dev: DevCluster) -> None:
+    dev.create("only-published", "--publish", "8081:80", dev.tools, *ECHO_SERVER)
     with connections(dev) as opened:
         before = traces.all_containers(dev.paths, dev.config.nodes)
         assert readable(dev, opened) == [True, True]
         with opened[0].busy(), opened[1].busy():
             assert "Encrypted networks: all" in dev.covey("cluster", "update", "--encrypt-networks")
         assert readable(dev, opened) == [False, False]
+        assert dev.covey("exec", "only-published", "cat", "/sys/class/net/eth0/mtu").strip() == "1350"
         dev.until_audit_is_clean()
         with opened[0].busy(), opened[1].busy():
             dev.covey("cluster", "update", "--plain-networks")
