@@ -194,13 +194,22 @@ def run_(host: Host, services: tuple[str, ...], own: bool, detach: bool) -> None
     async def work() -> None:
         async with connect(host) as cluster:
             client = BackupClient(cluster.channel)
-            asked = [each for service in wanted for each in await client.run(service)]
+            asked, refused = list[BackupSeries](), 0
+            for service in wanted:
+                try:
+                    asked += await client.run(service)
+                except (FailedPrecondition, NotFound) as error:  # the others have begun, and are reported
+                    print_error(str(error))
+                    refused += 1
             if detach:
-                echo("\n".join(each.id for each in asked))
+                for each in asked:
+                    echo(each.id)
             elif failed := await _wait_for_attempts(client, asked):
                 if len(asked) == 1:
                     raise SomeFailedError
                 raise FailedPrecondition(f"{failed} of {len(asked)} backups failed")
+            if refused:
+                raise SomeFailedError
 
     run(work)
 

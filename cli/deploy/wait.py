@@ -146,6 +146,8 @@ class _ReleaseWait:
         def show(step: StackStep, moment: Progress) -> None:
             state, detail = assess_service(moment, _goal(step), step.revision_before), moment.detail
             closed = closed_route_of(moment)
+            if not any(each.status.ports and each.status.ports.listening for each in moment.tasks):
+                closed = closed.partition(";")[0]  # the server may still be starting, and needs no remedy
             display.update(
                 step.name,
                 replace(state, converged=False, summary=f"waiting, as {closed}") if closed else state,

@@ -217,7 +217,12 @@ class ServiceCheck:
             f"its {noun} is paused, because {why}",
             self._service.meta.updated_at_ns,
         )
-        if not self._service.hold and self._runs_once():  # a rollback would run an old migration again
+        if hold := self._service.hold:
+            first = next((each.dependency.service for each in hold.dependencies), "")
+            found = replace(found, caused_by=service_key(first))
+            if not hold.serving_revision_id:  # nothing has run, so there is nothing to go back to
+                return replace(found, remedy="correct that service, and deploy again")
+        elif self._runs_once():  # a rollback would run an old migration again
             return replace(found, severity=ProblemSeverity.WARNING)
         if paused_stack(
             self._service, self._facts.revision(self._service.revision_id)
@@ -226,7 +231,8 @@ class ServiceCheck:
         if status.state.rollback or is_kept_for_data(self._service):
             remedy = failed_rollback_remedy(name) if status.state.rollback else keeping_remedy(name)
             return replace(found, remedy=remedy, detail=without_remedies(status.message, name))
-        back = "" if status.is_restart else f", `covey service rollback {name}` rolls it back"
+        is_first = self._service.last_revision_number == 1
+        back = "" if status.is_restart or is_first else f", `covey service rollback {name}` rolls it back"
         return replace(
             found, remedy=f"`covey service update {name}` continues it{back}", detail=status.message
         )
@@ -271,10 +277,8 @@ class ServiceCheck:
 
     def _failing(self) -> ClusterProblem | None:
         looping = crash_loops(self._live, self._facts.now_ns)
-        # A container that is lost once, as by a reboot, says nothing of the service.
-        if not looping and all(
-            e.status.reason == TaskReason.LOST and not e.quick_ends for e in self.failures
-        ):
+        # A container that is lost once, as by a reboot or with its node, says nothing of the service.
+        if not looping and all(_is_lost(each) and not each.quick_ends for each in self.failures):
             return None
         cause = (
             f"a task has failed: {_how(self.failures[0])}"
@@ -327,8 +331,7 @@ class ServiceCheck:
         after_ns = self._facts.now_ns - limits.problem_restarts_window_s * _SECOND_NS
         slots = defaultdict[SlotKey, list[Task]](list)
         for task in self._tasks:
-            is_lost = task.status.state is TaskState.ORPHANED or task.status.reason == TaskReason.LOST
-            has_failed = task.status.state in FAILED_STATES and not is_lost
+            has_failed = task.status.state in FAILED_STATES and not _is_lost(task)
             if has_failed and not task.quick_ends and task.status.at_ns > after_ns:
                 own = self._facts.view.get(Revision, task.revision_id)
                 is_current = own is not None and own.restart_generation == self.stable.restart_generation
@@ -435,6 +438,10 @@ class ServiceCheck:
 def _since(tasks: Sequence[Task]) -> int:
     """Return when the first of these tasks got into its state. That of a silent one is the leader's word."""
     return min(task.meta.updated_at_ns if task.silence else task.status.at_ns for task in tasks)
+
+
+def _is_lost(task: Task) -> bool:
+    return task.status.state is TaskState.ORPHANED or task.status.reason == TaskReason.LOST
 
 
 def _how(failed: Task) -> str:

@@ -57,10 +57,5 @@ def undo_notes(entries: Sequence[RemovedFiles]) -> list[str]:
         undo = f"covey trash restore {shlex.join(each.id or each.name for each in first)}{into}"
     else:
         undo = f"covey trash ls, then covey trash restore ID{into}"
-    if any(each.kind == TrashKind.ANONYMOUS and not each.task_id for each in kept):
-        notes.append(
-            "a new container gets empty anonymous volumes; to refill one, stop the new container, then run "
-            "`covey trash restore ID --into VOLUME` (see `covey trash ls` and `covey volume ls`)"
-        )
     others = " (as do anonymous volumes: see `covey trash ls`)" if len(first) < len(kept) else ""
     return [*notes, f"the files of {names_of(first)} go to the trash{others}; to get them back: {undo}"]

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from covey import limits
-from covey.backups.dumped_files import ALL_FILES
+from covey.backups.dumped_files import ALL_FILES, saved_mounts
 from covey.backups.tags import COUNTER_MAX
 from covey.errors import FailedPrecondition
 from covey.model.backup_schedules import cluster_policy
@@ -21,6 +21,7 @@ from covey.model.backups import (
     ONLY_SERVICES,
     Backup,
     attempt_limit_ns,
+    has_dump,
     slot_name,
     unloaded_text,
 )
@@ -507,6 +508,8 @@ def request_backups(draft: Draft, service: Service, now_ns: int) -> list[BackupS
             raise FailedPrecondition(
                 f"no backup can save the data of service {service.name}: {left.name}: {left.reason}"
             )
+        if not (saved_mounts(spec) or has_dump(spec)):
+            raise FailedPrecondition(f"service {service.name} writes to no volume, so it has nothing to save")
         raise FailedPrecondition(
             f"service {service.name} has no data to save yet; `covey service why "
             f"{service.name}` shows what it waits for"

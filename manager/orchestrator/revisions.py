@@ -149,6 +149,8 @@ def find_rollback(current: Revision, revisions: Iterable[Revision], number: int 
         return found
     if (older := goes_back_to(current, history)) is not None:
         return older
+    if not history:
+        raise FailedPrecondition("the service has no earlier version to go back to; update it instead")
     tried = ", apart from canaries that were never promoted" if any(r.unpromoted for r in history) else ""
     if any(r.abandoned for r in history):
         tried = ", apart from those that were never rolled out"

@@ -14,7 +14,7 @@ from covey.ids import new_id
 from covey.io.call_errors import unless_failed
 from covey.io.clock import now_ms
 from covey.io.waiting import cancel_and_wait, within
-from covey.model.objects import Revision, Service, Task
+from covey.model.objects import Node, Revision, Service, Task
 from covey.model.quantity import counted
 from covey.model.states import HealthState, TaskState
 from covey.v1.dispatcher_pb2 import LogOptions, LogSubscription, ManagerMessage
@@ -239,7 +239,9 @@ class LogsServer:
             self._subscribe(reader, tasks)  # after an election, agents need a moment
             return
         reader.positions |= {task.id: LogPosition(task_id=task.id) for task in tasks}
-        self._warn_absent(reader, self._subscribe(reader, tasks))
+        absent = self._subscribe(reader, tasks)
+        # The logs of a removed node never return, which matters only to whoever asks for such a task.
+        self._warn_absent(reader, (e for e in absent if request.task_id or self._store.get(Node, e.node_id)))
         if request.options.HasField("tail") and request.options.tail == 0:
             for position in reader.positions.values():
                 # This is by another clock, so it counts only until the agent says where that is.

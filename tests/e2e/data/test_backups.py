@@ -72,7 +72,10 @@ def test_one_command_brings_back_what_waits_for_a_lost_node(dev: DevCluster, roo
     dev.create("app", *MOUNT, *ON_W1, "--backup", RARELY, dev.tools)
     dev.covey("service", "update", "--constraint-rm", ON_W1[1], "app")
     (files(dev, "w1") / "rows").write_text("1 2 3")
-    backup = dev.covey("backup", "run", "app").strip()
+    assert "missing" in dev.refused("backup", "run", "missing", "app")
+    (made,) = (each for each in series(dev) if each.source.service == "app")
+    assert made.good_id, "a wrong name does not keep the command from the others"
+    backup = f"{made.id}:{made.good_id}"
     assert "node w1 is not down" in dev.refused("node", "recover", "w1")
     nodes.power_loss(dev.paths, "w1")
     dev.until("the advice", lambda: "covey node recover w1" in dev.covey("cluster", "status"))

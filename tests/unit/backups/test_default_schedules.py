@@ -138,6 +138,12 @@ def test_a_change_during_a_backup_of_the_state_is_saved_by_the_next_leader(clust
     assert cluster.made(20) == [STATE]
 
 
+def test_a_service_without_volumes_is_not_said_to_wait_for_data(cluster: NamedCluster) -> None:
+    id = cluster.deploy("reader", "", mount("data", read_only=True))
+    with pytest.raises(FailedPrecondition, match="reader writes to no volume, so it has nothing to save"):
+        cluster.run_now(id)
+
+
 def test_the_anonymous_volumes_of_a_project_are_saved(cluster: NamedCluster) -> None:
     """Their names have the id of the service."""
     names = {"/files": kept_volume_name("app", "/files", "1")}

@@ -63,11 +63,11 @@ def test_a_name_means_the_removed_volume_and_not_its_earlier_files() -> None:
     assert [find_to_restore(each, "data") for each in ([given_up, volume], [given_up])] == [volume, given_up]
 
 
-def test_the_undo_has_the_steps_for_anonymous_volumes() -> None:
-    steps, _ = undo_notes(
+def test_one_note_names_the_anonymous_volumes_too() -> None:
+    (note,) = undo_notes(
         [RemovedFiles(id="a", kind="volume"), RemovedFiles(id="b", kind="anonymous-volume")]
     )
-    assert "--into VOLUME" in steps
+    assert "as do anonymous volumes" in note
 
 
 def test_a_lost_connection_is_not_called_a_failed_restore(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -130,7 +130,7 @@ def test_any_stored_revision_can_be_restored_by_number() -> None:
 
 def test_a_rollback_needs_an_older_revision_and_the_current_version() -> None:
     stage = StoredService()
-    with pytest.raises(FailedPrecondition, match="none before 1"):
+    with pytest.raises(FailedPrecondition, match="no earlier version"):
         stage.roll_back()
     stage.update(image(SPEC, "demo/api:2"))
     with pytest.raises(Conflict):

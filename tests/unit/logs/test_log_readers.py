@@ -139,6 +139,18 @@ def test_tasks_whose_output_is_not_kept_are_not_asked_for_it() -> None:
     with_logs(scenario)
 
 
+def test_a_removed_node_gives_no_warning() -> None:
+    async def scenario(harness: LogsHarness) -> None:
+        harness.away.add("n2")
+        await harness.store.update(lambda draft: draft.delete(Node, "n2"))
+        reading = asyncio.create_task(drain(harness.read()))
+        await told(harness, 1)
+        await harness.publish(0, "one")
+        assert await reading == (["one"], [])
+
+    with_logs(scenario)
+
+
 def test_missing_logs_give_a_warning() -> None:
     async def scenario(harness: LogsHarness) -> None:
         harness.away.add("n2")

@@ -10,11 +10,29 @@ from msgspec.structs import replace
 from cli.show.problems import problem_lines
 from covey import limits
 from covey.model.nodes.conditions import DISK_FULL, EFFECT_EXCLUDE, PATH_BLOCKED
-from covey.model.objects import ClusterImage, JobRun, Node, NodeCondition, ScheduleState
+from covey.model.objects import (
+    ChangedDependency,
+    ClusterImage,
+    Hold,
+    JobRun,
+    Node,
+    NodeCondition,
+    ScheduleState,
+    Service,
+    UpdateStatus,
+)
 from covey.model.problem import ClusterProblem, ProblemKind
 from covey.model.reasons import TaskReason
-from covey.model.specs import Schedule
-from covey.model.states import Availability, HealthState, NodeRole, NodeState, RunState, TaskState
+from covey.model.specs import Dependency, Schedule
+from covey.model.states import (
+    Availability,
+    HealthState,
+    NodeRole,
+    NodeState,
+    RunState,
+    TaskState,
+    UpdateState,
+)
 from manager.control.nodes import remove_node
 from tests.support.planners.data_cluster import DataCluster, mount
 from tests.support.planners.problems import problems_of, summary
@@ -119,11 +137,27 @@ def test_one_problem_stands_for_the_images_of_a_lost_node() -> None:
     assert found.cause.endswith("on a, and three:1, two:1 also have only one")
 
 
-def test_a_container_that_a_reboot_has_taken_is_no_failure_of_its_service() -> None:
+def test_a_first_deploy_that_waits_for_a_failed_job_is_not_told_to_roll_back() -> None:
+    cluster = DataCluster()
+    job, web = create(cluster, "migrate", "restart-delay=1s"), create(cluster, "web")
+    cluster.run(1)
+    cluster.report(cluster.running(job)[0], TaskState.FAILED, "no table")
+    hold = Hold((ChangedDependency(Dependency("migrate")),), first_revision=1)
+    paused = replace(
+        cluster.tables.get(Service, web), hold=hold, update_status=UpdateStatus(UpdateState.PAUSED)
+    )
+    cluster.write(lambda draft: draft.put(paused))
+    (found,) = (each for each in problems_of(cluster) if each.service == "web")
+    assert (found.caused_by, found.remedy) == ("service:migrate", "correct that service, and deploy again")
+
+
+@pytest.mark.parametrize(("state", "reason"), [(TaskState.FAILED, TaskReason.LOST), (TaskState.ORPHANED, "")])
+def test_a_container_that_is_lost_once_is_no_failure_of_its_service(state: TaskState, reason: str) -> None:
     cluster = DataCluster()
     web = create(cluster, "web", "restart-delay=1s")
     cluster.run(120)
-    cluster.report(cluster.running(web)[0], TaskState.FAILED, "lost", reason=TaskReason.LOST)
+    cluster.report(cluster.running(web)[0], state, "lost", reason=reason)
+    assert not problems_of(cluster)
     assert not any(moments(cluster, 5))
 
 
