@@ -17,7 +17,7 @@ from manager.store.draft import Draft
 from manager.store.transaction import Change
 from manager.store.view import BY_SERVICE, View
 
-from .recommendation import Recommendation, measure, recommend
+from .recommendation import Recommendation, has_extra_tasks, measure, recommend
 from .samples import Samples
 
 GROWTH_PERIOD_MS = 15_000  # within it, a service at most doubles, or gains `GROWTH_TASKS` if that is more
@@ -109,6 +109,8 @@ class Autoscaler:
         served = [task for task in tasks if not (task.canary and _is_preview(view, task))]
         recommendations = recommend(spec, measure(spec, served, lambda task: self._samples.of(task, now_ms)))
         recommended = recommendations[0].replicas
+        if has_extra_tasks(served):
+            recommended = max(recommended, replicas)
         history = self._histories.setdefault(revision.service_id, _ScaleHistory(deque([(now_ms, replicas)])))
         history.note(recommended, spec.autoscale.window_ns // 1_000_000, now_ms)
         if recommended > replicas:

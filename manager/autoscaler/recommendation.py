@@ -60,6 +60,13 @@ def measure(
     return Measured(samples, len(first) - len(samples), spec.mode.replicas - len(first), tuple(canaries))
 
 
+def has_extra_tasks(tasks: Iterable[Task]) -> bool:
+    """Tell whether a slot runs two tasks. `measure` then misses a part of the load, so its result allows no shrinking."""
+    running = (e for e in tasks if e.status.state is e.desired_state is TaskState.RUNNING and not e.canary)
+    slots = [each.slot for each in running]
+    return len(set(slots)) < len(slots)
+
+
 def recommend(spec: ServiceSpec, measured: Measured) -> list[Recommendation]:
     """Return the recommendation for each target, in descending order. The first one applies."""
     found = (_for_target(target, measured) for target in targets_of(spec))

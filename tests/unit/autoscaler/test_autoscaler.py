@@ -7,10 +7,12 @@ import pytest
 from msgspec.structs import replace
 
 from covey import limits
-from covey.model.objects import Revision, Task
+from covey.model.objects import Node, PortScan, Revision, Task, TaskStatus
 from covey.model.services.autoscaling import UsageSample, requested_version, with_replicas
 from covey.model.specs import (
     ContainerSpec,
+    EndpointSpec,
+    HttpRoute,
     ResourceRequirements,
     Resources,
     ServiceSpec,
@@ -39,7 +41,7 @@ class Loaded(PlannerCluster):
     """`cpus` and `connections` are shared by the running tasks. `own` is what a task uses besides, by its age."""
 
     def __init__(self, settings: str, replicas: int = 1) -> None:
-        super().__init__()
+        super().__init__(ingress=True)
         for name in ("a", "b", "c"):
             self.node(name, cpus=100)
         self.cpus, self.connections, self.memory_bytes = 0.0, 0, 0
@@ -165,6 +167,22 @@ def test_a_rollout_of_tasks_that_are_busy_while_they_start_adds_no_replicas() ->
     cluster.go(60)
     assert cluster.counts == [4]
     assert {cluster.generation(task) for task in cluster.running(cluster.id)} == {2}
+
+
+def test_it_does_not_shrink_while_old_and_new_tasks_share_the_load() -> None:
+    class Stuck(Loaded):
+        """The routed port of the second version stays closed, so the old tasks run on."""
+
+        def _status(self, task: Task, node: Node, state: TaskState) -> TaskStatus:
+            return replace(super()._status(task, node, state), ports=PortScan((), "8000"))
+
+    cluster = Stuck(settings := "max=10,cpu=0.5,window=20s", 4)
+    cluster.cpus = 2
+    cluster.go(20)
+    routed = EndpointSpec(routes=(HttpRoute("app.test", target_port=80, plain_http=True),))
+    cluster.change(replace(spec(settings, "web:2"), endpoint=routed))
+    cluster.go(55)
+    assert (cluster.counts, len(cluster.running(cluster.id))) == ([4], 8)
 
 
 def test_tasks_that_cannot_start_do_not_make_it_grow_further() -> None:
