@@ -261,13 +261,13 @@ def _start_next(
 def _update_order(ctx: ServiceContext, rollout: RolloutTracker, outdated: list[Slot]) -> list[Slot]:
     """List the outdated slots that may be updated now, in order.
 
-    Slots in which new tasks failed come last. Before that, those where nothing runs or a routed port is closed come
-    first, then those whose node is drained. In a mass silence, slots on silent nodes wait: their new tasks would all land
-    on the few that still answer.
+    Slots in which new tasks failed come last. Before that, those where nothing runs come first, then those in which a
+    routed port is closed, then those whose node is drained. In a mass silence, slots on silent nodes wait: their new
+    tasks would all land on the few that still answer.
     A member on a node that is down does not count as running: to stop another one first could take their quorum.
     """
     are_members = has_members(ctx.revision.spec)
-    ranked: list[tuple[int, bool, bool, Slot]] = []
+    ranked: list[tuple[int, bool, bool, bool, Slot]] = []
     for slot in outdated:
         retry = rollout.retries.get(slot.key)
         if retry is not None and retry.at_ms > ctx.plan.now_ms:
@@ -275,9 +275,9 @@ def _update_order(ctx: ServiceContext, rollout: RolloutTracker, outdated: list[S
         elif not (rollout.is_busy(slot.key) or any(ctx.plan.keeps_tasks(t.node_id) for t in slot.live)):
             drained = any(task.node_id in ctx.plan.drain_until_ms for task in slot.live)
             is_missing = are_members and any(t.node_id and ctx.plan.is_down(t.node_id) for t in slot.live)
-            runs = slot.runs and not (is_missing or any(map(ctx.closed_route, slot.live)))
-            ranked.append((0 if retry is None else retry.attempts, runs, not drained, slot))
-    ranked.sort(key=lambda entry: entry[:3])
+            runs, is_open = slot.runs and not is_missing, not any(map(ctx.closed_route, slot.live))
+            ranked.append((0 if retry is None else retry.attempts, runs, is_open, not drained, slot))
+    ranked.sort(key=lambda entry: entry[:4])
     return [slot for *_, slot in ranked]
 
 

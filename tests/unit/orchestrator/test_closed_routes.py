@@ -92,6 +92,18 @@ def test_an_update_begins_with_the_task_whose_port_is_closed() -> None:
     assert first.id in {task.id for task in world.running("svc-app")}
 
 
+def test_a_slot_in_which_nothing_runs_comes_even_before_that() -> None:
+    """The port may only be unconfirmed, as when the update brings the route."""
+    world = Listening()
+    world.begin("replicas=2")
+    first, last = sorted(world.running("svc-app"), key=lambda task: task.slot)
+    world.holds = lambda task, state: task.id == last.id and state is TaskState.RUNNING
+    world.write(lambda draft: draft.put(replace(first, status=replace(first.status, ports=PortScan()))))
+    world.write(lambda draft: draft.put(replace(last, status=replace(last.status, state=TaskState.STARTING))))
+    world.change("app:deaf", 5)
+    assert first.id in {task.id for task in world.running("svc-app")}
+
+
 def test_a_rollback_waits_for_no_port() -> None:
     world = Listening()
     world.begin("replicas=2", "app:deaf")
