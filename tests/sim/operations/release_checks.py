@@ -6,7 +6,7 @@ from cli.show import release_verdict
 from cli.show.release_verdict import differs
 from covey.model.objects import Release, Revision, Service, Task
 from covey.model.states import HealthState, ReleaseKind, ReleaseOutcome, TaskState
-from covey.model.updates.error_limits import WatchOutcome
+from covey.model.updates.error_limits import WatchOutcome, open_watch
 from covey.model.updates.history import AUTOMATIC
 from manager.releases.last_deploy import release_id
 from manager.releases.stacks import stored_history
@@ -102,8 +102,11 @@ class ErrorsAreJudged(Promise):
         )
         for each in self._entries.values():
             each.is_faulty &= not changes  # a scale or a further change may hide it
+        # By the manual, errors from before an earlier change that is still watched count as the usual ones.
+        watches = (open_watch(e.before) for e in commit.changes if e.kind is Service and e.before)
+        is_excused = any(each and each.before and each.before.errors for each in watches)
         for each in new_releases(commit) if typed.verb in ("deploy", "update") else ():
-            is_faulty_now = brings_fault and self.world.has_been_fine()
+            is_faulty_now = brings_fault and self.world.has_been_fine() and not is_excused
             ids = {new.id for _, new in changes}
             self._entries[each.id] = _Judged(self.world.clock.now_ms, ids, is_faulty_now)
 
