@@ -112,7 +112,10 @@ class RandomBuild:
 
     def _source(self) -> str:
         if self._chance(0.6):
-            return self._pattern(self._pick(self._paths)).removesuffix("*") + "*"
+            first, slash, rest = self._pattern(self._pick(self._paths)).partition("/")
+            if self._ignored:  # BuildKit needs the folders before the first wildcard
+                first = first.removesuffix("*") + "*"
+            return f"{first}{slash}{rest}".removesuffix("*") + "*"
         names = [
             "keep",
             "keep/deep/",
