@@ -132,6 +132,8 @@ def test_services_move_to_their_standbys_or_else_wait(hosts: Hosts) -> None:
     with_standby(hosts, "moves")
     with_standby(hosts, "returns", "--mount type=bind,source=/srv/settings,target=/settings,readonly")
     with_standby(hosts, "stays", "--mount type=bind,source=/srv/uploads,target=/uploads")
+    hosts.outside.run("covey exec stays touch /uploads/photo")  # only a written folder holds a task
+    hosts.outside.until(f"{PATCH} --reboot --plan 2>&1 | grep 'standby of stays is not used'")
     plan = patched(hosts, "--reboot --plan")
     assert "move moves to the standby on h1" in plan
     assert "moves would have no running task" not in plan
