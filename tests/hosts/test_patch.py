@@ -1,5 +1,6 @@
 """`covey cluster patch` with real apt, on a locked manager and a worker. The tests go in their order."""
 
+import json
 from pathlib import Path
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from tests.support.hosts.package_source import SOURCE, offer, offer_update, version_of
 from tests.support.hosts.served_tasks import port, until_all_serve
 from tests.support.hosts.systemd_hosts import TOOLS, WEB, Hosts
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 PATCH = "covey cluster patch root@192.0.2.1 admin@192.0.2.2"
@@ -173,6 +175,11 @@ def test_a_database_in_an_anonymous_volume_stops_it(hosts: Hosts) -> None:
     assert "there is no service bd" in patched(hosts, "--accept-loss bd", code=1)
 
 
+def unwritten(hosts: Hosts, task: str) -> list[str]:
+    (found,) = json.loads(hosts.outside.run(f"covey inspect {task}"))
+    return found["status"]["inspection"]["unwritten_targets"]
+
+
 def test_it_outlasts_the_reboot_of_the_only_manager_and_unlocks_it(hosts: Hosts) -> None:
     hosts[2].run("mkdir /srv/files")
     hosts[1].run("mkdir /srv/files")
@@ -181,6 +188,10 @@ def test_it_outlasts_the_reboot_of_the_only_manager_and_unlocks_it(hosts: Hosts)
         covey node update --drain-deadline 10s h1
         covey node update --drain-deadline 10s --availability pause h2
     """)
+    tasks = hosts.outside.run("covey service ps -q files").split()
+    for task in tasks:  # only a written folder holds a task
+        hosts.outside.run(f"covey exec {task} touch /data/rows")
+    wait_until("the writes to be known", lambda: not any(unwritten(hosts, each) for each in tasks))
     places = "covey service ps --filter desired-state=running --format '{{.Name}} {{.Node}}' files db | sort"
     before, boots = hosts.outside.run(places), {each.run(BOOT_ID) for each in hosts}
     told = patched(hosts, "--reboot --accept-loss db")
