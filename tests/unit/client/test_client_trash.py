@@ -64,9 +64,7 @@ def test_a_name_means_the_removed_volume_and_not_its_earlier_files() -> None:
 
 
 def test_one_note_names_the_anonymous_volumes_too() -> None:
-    (note,) = undo_notes(
-        [RemovedFiles(id="a", kind="volume"), RemovedFiles(id="b", kind="anonymous-volume")]
-    )
+    (note,) = undo_notes([RemovedFiles(id="a", kind="volume"), RemovedFiles(id="b", kind="anonymous-volume")])
     assert "as do anonymous volumes" in note
 
 
