@@ -139,7 +139,7 @@ def test_all_rows_are_back_on_blank_hosts(dev: SeveralManagers, secret: Path, tm
     dev.until(
         "both to wait",
         lambda: all(
-            "covey node recover" in dev.covey("service", "why", each) for each in ("copied", "dumped")
+            f"covey restore {each}" in dev.covey("service", "why", each) for each in ("copied", "dumped")
         ),
     )
     assert dev.running("copied") == dev.running("dumped") == []

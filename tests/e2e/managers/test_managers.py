@@ -38,6 +38,11 @@ def module_cluster() -> Iterator[SeveralManagers]:
 
 @pytest.fixture
 def dev(module_cluster: SeveralManagers) -> Iterator[SeveralManagers]:
+    def is_whole() -> bool:
+        managers = module_cluster.status(module_cluster.leader())["managers"]
+        return {each["reachability"] for each in managers} == {"reachable"}
+
+    module_cluster.until("the leader to reach all managers", is_whole)  # or a single cut ends its quorum
     yield module_cluster
     module_cluster.reset()
 
