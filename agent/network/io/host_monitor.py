@@ -272,6 +272,7 @@ class HostMonitor:
         self._report(interfaces)
 
     def _report(self, interfaces: frozenset[str], *, damaged: bool = False) -> bool:
+        self.check_settings()  # first, because a new plan would restore them without a word
         try:
             self._host_changed(interfaces, bridge_filtered_families(), damaged)
         except (CoveyError, OSError) as error:
