@@ -169,9 +169,13 @@ def test_a_backup_that_cannot_be_read_says_so_and_its_command_stops_nothing(
         dev.refused("backup", "run", "db")
         slow.goto("volumes/kept")
         expect(slow, "tbody:has-text('Backup') .badge").to_have_text("Last attempt failed")
-        first, *others = slow.locator("tbody:has-text('Backup') .command code").inner_text().split(" && ")
-        assert others[0] == "covey service stop db"
-        dev.refused(*first.split()[1:])
+        tasks, command = (
+            dev.running("db"),
+            slow.locator("tbody:has-text('Backup') .command code").inner_text(),
+        )
+        assert command.startswith("covey restore db --from ")
+        dev.refused(*command.split()[1:])
+        assert dev.running("db") == tasks
     finally:
         dev.sweep()
         dev.covey("backup", "destination", "--rm")
