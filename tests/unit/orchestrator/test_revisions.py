@@ -147,7 +147,7 @@ def test_an_unknown_revision_is_refused_and_the_known_ones_are_listed() -> None:
         find_rollback(revisions[2], revisions, 3)
     with pytest.raises(FailedPrecondition, match=r"none before 1 .* choose one of: 2, 3$"):
         find_rollback(revisions[0], revisions)
-    with pytest.raises(FailedPrecondition, match=r"none but the current one$"):
+    with pytest.raises(FailedPrecondition, match="no earlier version to go back to"):
         find_rollback(revisions[0], revisions[:1])
 
 
