@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from covey.model.binding_owners import is_of_node, services_of
+from covey.model.binding_owners import CLUSTER, is_of_node, services_of
 from covey.model.data_waits import awaits_data, is_only_stamped
 from covey.model.objects import (
     BackupSeries,
@@ -75,6 +75,7 @@ class DataWatch:
             yield from (each.id for each in self._view.find(Service, BY_NAME, name))
         if not (is_folder(binding.name) or is_of_node(binding)):
             yield from (each.service_id for each in self._view.find(Revision, BY_VOLUME, binding.name))
+        if binding.owner == CLUSTER:
             # That index lacks the names that templates stand for. Such readers have a directory of the name.
             others = (
                 e for e in self._view.find(Volume, BY_VOLUME, binding.name) if e.id != binding.volume_id
