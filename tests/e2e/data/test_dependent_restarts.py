@@ -113,7 +113,7 @@ def test_an_idle_connection_fails_once_the_task_of_a_lost_node_is_replaced(dev: 
     dev.covey("network", "create", "inner")
     serve = ("nc", "-ll", "-p", "80", "-e", "sh", "-c", "hostname; cat")
     dev.create("server", "--network=inner", "--init", "--constraint=node.role==worker", dev.tools, *serve)
-    call = "while :; do sleep 1000 | { nc server 80 >>/tmp/answers; killall sleep; }; done"
+    call = "mkfifo /tmp/silent; while sleep 0.1; do nc server 80 <>/tmp/silent >>/tmp/answers; done"
     dev.create(
         "client", "--network=inner", "--init", "--constraint=node.role==manager", dev.tools, "sh", "-c", call
     )
