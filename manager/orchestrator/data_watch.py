@@ -76,7 +76,7 @@ class DataWatch:
         if not (is_folder(binding.name) or is_of_node(binding)):
             yield from (each.service_id for each in self._view.find(Revision, BY_VOLUME, binding.name))
         if binding.owner == CLUSTER:
-            # That index lacks the names that templates stand for. Such readers have a directory of the name.
+            # Revisions are not indexed by what their templates stand for. Such readers have a directory of the name.
             others = (
                 e for e in self._view.find(Volume, BY_VOLUME, binding.name) if e.id != binding.volume_id
             )
