@@ -290,7 +290,6 @@ class DevCluster:
             spec = replace(  # an update keeps what is None
                 wanted.cluster,
                 rebalance_after_ns=wanted.cluster.rebalance_after_ns or 0,
-                refuse_risky_changes=wanted.cluster.refuse_risky_changes is not False,
                 new_node_routes_denied=bool(wanted.cluster.new_node_routes_denied),
                 routes=replace(wanted.cluster.routes or RouteSettings(), proxy_protocol=ProxyProtocol()),
             )
@@ -345,11 +344,14 @@ class DevCluster:
 async def _settings(client: ClusterClient) -> Settings:
     (ingress,) = (each.spec for each in await client.networks() if each.spec.ingress)
     spec = (await client.cluster()).spec
-    backups = {
-        "backup": spec.backup or CLUSTER_DEFAULT,
-        "volume_backup": spec.volume_backup or VOLUME_DEFAULT,
-    }
-    return Settings(replace(spec, routes=spec.routes or RouteSettings(), **backups), ingress)
+    with_defaults = replace(  # an update cannot set these back to None
+        spec,
+        routes=spec.routes or RouteSettings(),
+        backup=spec.backup or CLUSTER_DEFAULT,
+        volume_backup=spec.volume_backup or VOLUME_DEFAULT,
+        refuse_risky_changes=spec.refuse_risky_changes is not False,
+    )
+    return Settings(with_defaults, ingress)
 
 
 async def _ready_tasks(client: ClusterClient, service: str) -> set[str]:
