@@ -115,8 +115,10 @@ def test_nats_accepts_writes_while_all_members_are_updated(dev: DevAppCluster, t
 def test_why_gives_the_remedy_for_listening_on_the_name_of_the_service(
     dev: DevAppCluster, tmp_path: Path
 ) -> None:
+    """With two replicas: an only one can listen on that name, if it looks it up before it counts as running."""
     nats = Nats(dev, tmp_path)
-    file = 'services: {nats1: {image: "nats:2-alpine", command: "--cluster_name bus --cluster nats://nats1:6222"}}'
+    command = "--cluster_name bus --cluster nats://nats1:6222"
+    file = f'services: {{nats1: {{image: "nats:2-alpine", command: "{command}", deploy: {{replicas: 2}}}}}}'
     (nats.folder / "stack.yml").write_text(file)
     remedy = "`hostname: nats1`"
     assert remedy in nats.covey("stack", "deploy", "-c", "stack.yml", "bus", exit_code=1)
