@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from covey.client import daemon
+from covey.io import syscalls
 from devcluster import nodes
 from devcluster.paths import ClusterPaths
 from tests.support.commands import warm_covey
@@ -59,7 +60,8 @@ restart(DevCluster(ClusterPaths(sys.argv[1]), DevClusterConfig()), sys.argv[2])
 """
 """A script that restarts the coveyd of a node, given the names of the cluster and the node."""
 _PACKAGES = ("covey", "manager", "agent", "gateway", "node")  # compiled once, as `make setup` does
-
+# 0.1.0 needs these functions, which some builds of Python lack.
+_LEND_PIDFDS = "import signal; os.pidfd_open, signal.pidfd_send_signal = pidfd_open, pidfd_send_signal\n"
 
 _settings = nodes.settings
 
@@ -104,6 +106,8 @@ class Release:
         self.folder = folder
         (installed := folder / f"covey-{self.version}.dist-info").mkdir()
         (installed / "METADATA").write_text(f"Name: covey\nVersion: {self.version}\n")
+        if commit == V0_1:
+            (folder / "sitecustomize.py").write_text(Path(syscalls.__file__).read_text() + _LEND_PIDFDS)
         self.variables = {"PYTHONPATH": str(folder)}
         self.run("-m", "compileall", "-qq", *(str(folder / package) for package in _PACKAGES))
         used = self.run("-c", "import node; print(node.__file__)")
