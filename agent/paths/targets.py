@@ -64,7 +64,9 @@ class Targets:
             self.local_vteps[encrypted] = local_vtep(network, facts.host)
             about = mtu(network, facts.host), network.spec.name, encapsulation_overhead(network)
             for node_id, vtep in peers.vteps.items():
-                if node_id != facts.host.node_id and (":" in vtep) == encrypted:
+                # After a restore of the cluster, the node that this host was before still has its address.
+                is_own = node_id == facts.host.node_id or vtep == self.local_vteps[encrypted]
+                if not is_own and (":" in vtep) == encrypted:
                     self.paths[PathKey(node_id, encrypted)] = Target(vtep, *about)
 
 

@@ -48,6 +48,12 @@ def test_each_peer_is_probed_at_the_largest_mtu_that_it_shares() -> None:
     assert targets.local_vteps == {False: "192.0.2.1", True: "fd00::1"}
 
 
+def test_a_host_does_not_probe_the_node_that_it_was_before() -> None:
+    targets = Targets()
+    targets.update(replace(facts(), host=replace(HOST, node_id="n4")))
+    assert {each.peer_id for each in targets.paths} == {"n2", "n3"}
+
+
 def test_a_host_without_overlays_probes_nothing_and_has_no_device() -> None:
     targets = Targets()
     targets.update(facts())
