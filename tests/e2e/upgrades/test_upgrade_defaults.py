@@ -1,6 +1,7 @@
 """An upgrade with no option set says what changes, keeps its backup on the manager, and makes the cluster safe."""
 
 import json
+import re
 import shlex
 import sys
 from collections.abc import Iterator
@@ -133,9 +134,8 @@ def restore(dev: DevCluster, told: str, *options: str) -> None:
     (line,) = (each for each in told.splitlines() if "covey cluster restore" in each)
     dev.covey("leave", "--force", node="m1")
     dev.covey(*shlex.split(line)[1:], *options, node="m1")
-    choice = ("volume", "use", "data", "--node", node_id(dev))
-    dev.until("the advice", lambda: shlex.join(choice) in dev.covey("cluster", "status"))
-    dev.covey(*choice)
+    advice = re.compile(f"covey ((?:restore web --from|volume use data --node) {node_id(dev)})")  # by release
+    dev.covey(*dev.until("the advice", lambda: advice.search(dev.covey("cluster", "status")))[1].split())
     dev.until("the former node to be down", lambda: "Down" in dev.covey("node", "ls"))
     dev.covey("node", "rm", former)
     dev.until_ready("web")
