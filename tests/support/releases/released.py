@@ -61,7 +61,11 @@ restart(DevCluster(ClusterPaths(sys.argv[1]), DevClusterConfig()), sys.argv[2])
 """A script that restarts the coveyd of a node, given the names of the cluster and the node."""
 _PACKAGES = ("covey", "manager", "agent", "gateway", "node")  # compiled once, as `make setup` does
 # 0.1.0 needs these functions, which some builds of Python lack.
-_LEND_PIDFDS = "import signal; os.pidfd_open, signal.pidfd_send_signal = pidfd_open, pidfd_send_signal\n"
+_LEND_PIDFDS = """
+import signal
+os.pidfd_open = lambda pid, flags=0: pidfd_open(pid)
+signal.pidfd_send_signal = pidfd_send_signal
+"""
 
 _settings = nodes.settings
 
