@@ -61,8 +61,9 @@ restart(DevCluster(ClusterPaths(sys.argv[1]), DevClusterConfig()), sys.argv[2])
 """A script that restarts the coveyd of a node, given the names of the cluster and the node."""
 _PACKAGES = ("covey", "manager", "agent", "gateway", "node")  # compiled once, as `make setup` does
 # 0.1.0 needs these functions, which some builds of Python lack.
-_LEND_PIDFDS = """
+_LEND_CALLS = """
 import signal
+os.memfd_create = memfd_create
 os.pidfd_open = lambda pid, flags=0: pidfd_open(pid)
 signal.pidfd_send_signal = pidfd_send_signal
 """
@@ -111,7 +112,7 @@ class Release:
         (installed := folder / f"covey-{self.version}.dist-info").mkdir()
         (installed / "METADATA").write_text(f"Name: covey\nVersion: {self.version}\n")
         if commit == V0_1:
-            (folder / "sitecustomize.py").write_text(Path(syscalls.__file__).read_text() + _LEND_PIDFDS)
+            (folder / "sitecustomize.py").write_text(Path(syscalls.__file__).read_text() + _LEND_CALLS)
         self.variables = {"PYTHONPATH": str(folder)}
         self.run("-m", "compileall", "-qq", *(str(folder / package) for package in _PACKAGES))
         used = self.run("-c", "import node; print(node.__file__)")
