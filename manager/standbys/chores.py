@@ -145,9 +145,10 @@ class Chores:
 
     # --- passes ---
 
-    def _job(self, each: StandbySet) -> Pass | None:
-        """Describe a pass for those volumes of a set whose standbys are on one node."""
-        if not (node_id := next(filter(None, map(standby_node, each.sources)), "")):
+    def _job(self, each: StandbySet, name: str = "") -> Pass | None:
+        """Describe a pass for those volumes of a set whose standbys are on one node: that of `name`, if it has one."""
+        named_first = sorted(each.sources, key=lambda source: source.name != name)
+        if not (node_id := next(filter(None, map(standby_node, named_first)), "")):
             return None
         volumes = {source.name: source for source in each.sources if standby_node(source) == node_id}
         progress = {name: self.planner.progress.of(e, self._leader.now_ns()) for name, e in volumes.items()}
@@ -163,7 +164,8 @@ class Chores:
     def find(self, source_node_id: str, name: str) -> tuple[StandbySet, Pass]:
         """Return the set of a volume, and its pass."""
         for each in self.planner.sets(self._leader.view):
-            if each.source_node_id == source_node_id and name in each.names and (job := self._job(each)):
+            is_its_set = each.source_node_id == source_node_id and name in each.names
+            if is_its_set and (job := self._job(each, name)):
                 return each, job
         raise NotFound(
             f"volume {name} of node {name_of_node(self._leader.view, source_node_id)} has no standby"

@@ -488,3 +488,12 @@ def test_a_restored_cluster_sends_and_removes_nothing_until_the_current_copy_is_
     cluster.keep(10)
     assert (node.standby_rows("data"), troubles(cluster)) == (frozenset(), [])
     assert sorted((each.name, *each.rows) for each in node.trash) == [("data", "newer"), ("later", "newer")]
+
+
+def test_each_standby_of_a_set_on_two_nodes_is_read_on_its_own_node() -> None:
+    cluster = StandbyCluster()
+    cluster.add("db", "", mount("data"), mount("wal"))
+    first, wal = cluster.location("c").standby.node_id, cluster.location("c", "wal")
+    (other,) = {"a", "b"} - {first}
+    cluster.write(lambda draft: draft.put(replace(wal, standby=replace(wal.standby, node_id=other))))
+    assert [cluster.chores.find("c", name)[1].node_id for name in ("data", "wal")] == [first, other]
