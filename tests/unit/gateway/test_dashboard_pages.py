@@ -4,6 +4,7 @@ import asyncio
 import dataclasses
 from collections.abc import Sequence
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from msgspec.structs import replace
@@ -16,6 +17,7 @@ from covey.model import specs
 from covey.model.stacks import NAMESPACE_LABEL
 from covey.model.states import NodeState, RunState, ServiceModeKind, SilenceState, UpdateState
 from covey.v1.control_pb2 import ExplainServiceResponse
+from gateway.dashboard.node_readings import NodeReadings
 from gateway.dashboard.page import url
 from gateway.dashboard.pages import cluster_map, networks, nodes, overview, schedules, service, services
 from gateway.dashboard.pages.states import shown_service
@@ -115,7 +117,8 @@ def test_the_overview_does_not_wait_for_a_slow_explanation(monkeypatch: pytest.M
     async def look_twice() -> None:
         channel = SlowChannel()
         visit = visit_of(tables_with([task(S.FAILED)]))
-        visit = dataclasses.replace(visit, client=lambda: ClusterClient(channel))
+        readings = AsyncMock(NodeReadings, **{"use.return_value": {}, "last_lines.return_value": {}})
+        visit = dataclasses.replace(visit, client=lambda: ClusterClient(channel), readings=readings)
         assert not (await overview.overview(visit)).values["explanations"]
         channel.may_answer.set()
         await asyncio.wait(visit.memory["asked"].values())

@@ -156,10 +156,11 @@ def test_a_part_that_finds_nobody_though_this_manager_leads_ends_it(monkeypatch:
 
 
 @pytest.mark.parametrize(("failure", "raised"), [(NotLeader, asyncio.CancelledError), (Bug, Bug)])
-def test_a_leader_that_is_stopped_tells_a_refused_write_from_a_failure(failure, raised, caplog) -> None:
+def test_a_leader_that_is_stopped_tells_a_refused_write_from_a_failure(failure, raised) -> None:
     """Its parts end in an error, not as cancelled, if one of them fails just after leadership was handed over."""
 
     async def run() -> None:
+        asyncio.get_running_loop().set_exception_handler(lambda _, context: unhandled.append(context))
         began = asyncio.Event()
 
         async def serve(_status: LeaderStatus) -> None:
@@ -177,6 +178,7 @@ def test_a_leader_that_is_stopped_tells_a_refused_write_from_a_failure(failure, 
             await running
         await store.close()
 
+    unhandled = []
     asyncio.run(run())
     gc.collect()
-    assert "never retrieved" not in caplog.text
+    assert unhandled == []
