@@ -35,7 +35,10 @@ class ChosenFiles(NamedTuple):
 def directory_from(answer: volumes_pb2.Volume) -> ReportedVolume:
     """Describe a directory for the managers, as its node has answered."""
     mark = from_message(answer.mark, VolumeMark) if answer.HasField("mark") else None
-    return ReportedVolume(answer.name, lost=bool(answer.fault), created_ns=answer.created_ns, mark=mark)
+    source = from_message(answer.source, VolumeMark) if answer.HasField("source") else None
+    return ReportedVolume(
+        answer.name, lost=bool(answer.fault), created_ns=answer.created_ns, mark=mark, source=source
+    )
 
 
 async def wait_until_retired(cluster: ClusterClient, node: Node, names: Collection[str]) -> None:

@@ -35,7 +35,7 @@ class VolumeList(_message.Message):
     def __init__(self, volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., free_bytes: _Optional[int] = ..., used: _Optional[_Iterable[str]] = ..., disk_short: _Optional[bool] = ...) -> None: ...
 
 class Volume(_message.Message):
-    __slots__ = ("name", "driver", "labels", "options", "created_ns", "mountpoint", "bytes", "users", "anonymous", "kept_because", "set_aside", "fault", "trash_off", "mark")
+    __slots__ = ("name", "driver", "labels", "options", "created_ns", "mountpoint", "bytes", "users", "anonymous", "kept_because", "set_aside", "fault", "trash_off", "mark", "source")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -64,6 +64,7 @@ class Volume(_message.Message):
     FAULT_FIELD_NUMBER: _ClassVar[int]
     TRASH_OFF_FIELD_NUMBER: _ClassVar[int]
     MARK_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
     name: str
     driver: str
     labels: _containers.ScalarMap[str, str]
@@ -78,7 +79,8 @@ class Volume(_message.Message):
     fault: str
     trash_off: bool
     mark: _objects_pb2.VolumeMark
-    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., created_ns: _Optional[int] = ..., mountpoint: _Optional[str] = ..., bytes: _Optional[int] = ..., users: _Optional[_Iterable[_Union[VolumeUser, _Mapping]]] = ..., anonymous: _Optional[bool] = ..., kept_because: _Optional[str] = ..., set_aside: _Optional[_Iterable[_Union[SetAside, _Mapping]]] = ..., fault: _Optional[str] = ..., trash_off: _Optional[bool] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
+    source: _objects_pb2.VolumeMark
+    def __init__(self, name: _Optional[str] = ..., driver: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., options: _Optional[_Mapping[str, str]] = ..., created_ns: _Optional[int] = ..., mountpoint: _Optional[str] = ..., bytes: _Optional[int] = ..., users: _Optional[_Iterable[_Union[VolumeUser, _Mapping]]] = ..., anonymous: _Optional[bool] = ..., kept_because: _Optional[str] = ..., set_aside: _Optional[_Iterable[_Union[SetAside, _Mapping]]] = ..., fault: _Optional[str] = ..., trash_off: _Optional[bool] = ..., mark: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ..., source: _Optional[_Union[_objects_pb2.VolumeMark, _Mapping]] = ...) -> None: ...
 
 class SetAside(_message.Message):
     __slots__ = ("id", "at_ns", "cause", "bytes")

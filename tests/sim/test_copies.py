@@ -43,6 +43,11 @@ def test_the_advice_for_a_lost_volume_leaves_one_that_is_back() -> None:
 
 
 @pytest.mark.campaign
+def test_files_from_a_trash_keep_their_history_if_they_are_chosen_before_their_report() -> None:
+    assert run_seeds(1492140, 1, "copies") == []
+
+
+@pytest.mark.campaign
 def test_a_seed_gives_the_same_run_again() -> None:
     runs = [CopiesWorld(3) for _ in range(2)]
     for world in runs:

@@ -42,8 +42,8 @@ class Disk(FakeStandbys):
     def described(self, name: str) -> volumes_pb2.Volume:
         if (found := self.directory(name)) is None:
             raise NotFound(f"there is no volume {name} on this node")
-        mark = to_message(found.mark, objects_pb2.VolumeMark)
-        return volumes_pb2.Volume(name=name, created_ns=found.created_ns, mark=mark)
+        mark, source = (e and to_message(e, objects_pb2.VolumeMark) for e in (found.mark, found.source))
+        return volumes_pb2.Volume(name=name, created_ns=found.created_ns, mark=mark, source=source)
 
     def drop(self, entry: TrashEntry) -> None:
         if entry in self.trash:

@@ -18,6 +18,7 @@ from agent.runtime.runtime import Container
 from agent.tasks.events import AssignmentsReceived
 from agent.volumes.node_trash import TrashPolicy
 from covey import limits
+from covey.client.volume_choices import directory_from
 from covey.client.volume_restores import not_kept_warnings
 from covey.client.volumes import volume_from
 from covey.errors import (
@@ -29,7 +30,7 @@ from covey.errors import (
     ResourceExhausted,
     Unavailable,
 )
-from covey.model.objects import Node
+from covey.model.objects import Node, VolumeMark
 from covey.model.one_offs import as_one_off
 from covey.model.released_texts import OLD_COPY
 from covey.model.specs import Mount, Placement
@@ -301,6 +302,17 @@ def test_a_volume_in_use_is_reverted_only_by_force() -> None:
     (answer,) = node.call(revert)
     assert [each.cause for each in answer.volumes.volumes[0].set_aside] == ["revert"]
     assert node.runtime.volumes.stored["data-1"].archive == b"old"
+
+
+@pytest.mark.parametrize("source", [None, VolumeMark("earlier", 1, 7)])
+def test_the_answer_says_which_files_were_restored_from_the_trash(source: VolumeMark | None) -> None:
+    """A user may choose them before the node has reported them."""
+    node = VolumesOfNode()
+    node.create("data-1")
+    stored = node.runtime.volumes.stored["data-1"]
+    stored.record = replace(stored.record, source=source)
+    (answer,) = node.call(NodeCallRequest(list_volumes=ListVolumes()))
+    assert directory_from(answer.volumes.volumes[0]).source == source
 
 
 def test_a_prune_removes_what_is_set_aside_of_volumes_in_use_if_it_is_asked_to() -> None:
