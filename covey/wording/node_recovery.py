@@ -79,13 +79,9 @@ def switch_warnings(plan: RecoveryPlan) -> list[str]:
     switches = [each for each in plan.switches if not each.skipped]
     if not switches:
         return []
-    moments = "the standbys of one task are from one moment, but those of separate services may be from different ones"
-    services = {slot.rpartition(".")[0] for each in switches for slot in each.slots}
-    volumes = {name for each in switches for name in each.move.volumes}
     return [
         *(text for each in switches for text in each.warnings),
         *([cut_off_text(plan.node)] if plan.down_at_ns else []),
-        *([moments] if len(volumes) > 1 and (len(services) > 1 or len(switches) > 1) else []),
     ]
 
 

@@ -1,7 +1,9 @@
 """Words why a task waits for its data (`covey.derived.waits`), for its status."""
 
+from collections.abc import Collection
+
 from covey.derived.bindings import home_of
-from covey.derived.copy_advice import older_files
+from covey.derived.copy_advice import best_ways, earlier_backup, older_files, survivors
 from covey.derived.known_copies import KnownCopies
 from covey.derived.lost_data import for_writer
 from covey.derived.waits import WaitForData, Waits, empty_advice, keeping_advice, older_advice
@@ -141,10 +143,20 @@ class WaitTexts:
             return ", or ".join(filter(None, (*ways, self._folder_start(wait))))
         if older_files(self._known, volume):
             ways.append(ways_text(self._known, volume))
-        elif volume.fault or (volume.id and home_of(self._waits.view, volume).status.state is NodeState.DOWN):
+        elif self._has_other_ways(volume, advice):
             ways.append(ways_text(self._known, volume) or self._restore(task, volume))
         last = (*older_advice(self._waits, wait), *empty_advice(self._waits, wait))
         return ", or ".join(filter(None, (*ways, hint_text(last, names))))
+
+    def _has_other_ways(self, volume: Volume, advice: Collection[Advice]) -> bool:
+        """Tell whether a volume is lost, and this advice does not offer its best copies already."""
+        if not (
+            volume.fault or (volume.id and home_of(self._waits.view, volume).status.state is NodeState.DOWN)
+        ):
+            return False
+        copies = survivors(self._known, volume)
+        is_offered = bool(copies) and all(each.advice in advice for each in best_ways(copies))
+        return not is_offered or earlier_backup(self._known, volume, copies) is not None
 
     def _if_lost(self, node_id: str) -> str:
         names = self._known.node_names

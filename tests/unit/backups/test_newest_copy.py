@@ -15,7 +15,6 @@ from covey.model.objects import BackupSeries, Node, SpareCopy
 from covey.model.states import NodeState
 from covey.wording.backups import earlier_backup_notes, first_backup_notes, omission_warnings
 from covey.wording.known_copies import with_command
-from covey.wording.node_recovery import switch_warnings
 from manager.backups.known_series import as_listed, naming_other_copies
 from manager.backups.planner import record_removal
 from manager.control.volumes.users import Room
@@ -519,16 +518,6 @@ def test_the_overview_does_not_warn_of_what_an_ended_series_left_out() -> None:
     entries = [SeriesEntry(name, backups=(Backup(warnings=("no views",)),)) for name in ("old", "new")]
     assert omission_warnings(entries, [BackupSeries("new")]) == ["new: no views"]
     assert omission_warnings(entries, None) == ["old: no views", "new: no views"]
-
-
-@pytest.mark.parametrize(("volume", "warns"), [("data", False), ("other", True)])
-def test_services_that_share_their_only_volume_are_of_one_moment(
-    cluster: RenamingCluster, volume: str, warns: bool
-) -> None:
-    cluster.covered("web", mount("data"))
-    cluster.covered("worker", mount(volume))
-    cluster.lose()
-    assert ("separate services" in " ".join(switch_warnings(cluster.recover()))) == warns
 
 
 def test_a_lost_node_says_that_it_has_the_data_that_a_service_went_on_without(

@@ -8,9 +8,10 @@ from covey.backups.selection import ChosenBackup
 from covey.errors import FailedPrecondition
 from covey.feature_level import FEATURE_LEVEL
 from covey.model.backups import Backup, SeriesEntry
-from covey.model.objects import BackupSeries, Cluster
+from covey.model.objects import BackupSeries, Cluster, Volume
 from covey.model.reasons import TaskReason
 from covey.model.states import NodeState
+from covey.model.volume_marks import mark_of
 from manager.backups.planner import request_backups, stamp_attempt
 from manager.backups.restore_plan import plan_restore
 from manager.backups.restore_progress import note_loaded
@@ -89,6 +90,20 @@ def test_a_task_waits_for_its_backup_and_its_series_goes_on(
     assert [(each.series.id, each.obstacle) for each in cluster.begun(MINUTE_S)] == [
         (cluster.old_series[0].id, "")
     ]
+
+
+def test_the_files_of_the_restoring_host_are_offered_once(cluster: RecoveredCluster) -> None:
+    id = cluster.deploy("db")
+    home = cluster.tables.get(Volume, cluster.binding().volume_id)
+    cluster.come_back(cluster.state(), "x", home.home)
+    for name in "abc":
+        cluster.set_node(name, state=NodeState.DOWN)
+    cluster.set_node("x", state=NodeState.READY)
+    cluster.describe("x", feature_level=FEATURE_LEVEL)
+    cluster.volume("x", "data", used=True, mark=mark_of(home))
+    cluster.wait(400)
+    (task,) = cluster.waiting(id)
+    assert task.status.err.count("covey restore db --from x") == 1, task.status.err
 
 
 @pytest.mark.parametrize("has_backup", [True, False])

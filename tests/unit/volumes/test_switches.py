@@ -150,7 +150,7 @@ def test_after_a_loss_all_that_share_volumes_switch_together(cluster: SwitchingC
     (switch,) = plan.switches
     assert (switch.slots, plan.steps) == (("app.1", "reader.1", "worker.1"), ())
     assert "gives up what was written after " in plan_text(plan, cluster.now_ns())
-    assert all(part in " ".join(switch_warnings(plan)) for part in ("only cut off", "separate services"))
+    assert ["only cut off" in each for each in switch_warnings(plan)] == [True]
     cluster.switch(switch.move)
     assert [cluster.where(id) for id in (*ids, other)] == [["b"], ["b"], ["b"], []]
     assert not any(left_data(task) for id in ids for task in cluster.running(id))
