@@ -151,7 +151,7 @@ class Chores:
         if not (node_id := next(filter(None, map(standby_node, named_first)), "")):
             return None
         volumes = {source.name: source for source in each.sources if standby_node(source) == node_id}
-        progress = {name: self.planner.progress.of(e, self._leader.now_ns()) for name, e in volumes.items()}
+        progress = {e.name: self.planner.progress.of(e, self._leader.now_ns()) for e in volumes.values()}
         return Pass(
             each.source_node_id,
             node_id,

@@ -30,8 +30,7 @@ PORT = 8080
 
 @pytest.fixture(autouse=True)
 def _long_heartbeat(dev: DevCluster) -> Iterator[None]:
-    """Have managers wait longer for an agent: on a busy machine, the next one may take many seconds to start."""
-    dev.covey("cluster", "update", "--dispatcher-heartbeat", "20s")
+    dev.allow_slow_restarts()
     yield
     dev.covey("cluster", "update", "--dispatcher-heartbeat", f"{limits.heartbeat_period_ms}ms")
 

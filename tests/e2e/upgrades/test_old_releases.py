@@ -39,11 +39,6 @@ def start_web(dev: SeveralManagers, release: Release, replicas: int) -> dict[str
     return dev.processes("web")
 
 
-def allow_slow_restarts(dev: SeveralManagers) -> None:
-    """On a busy machine, a restart of coveyd can take so long that its node is down, and loses its tasks."""
-    dev.covey("cluster", "update", "--dispatcher-heartbeat", "20s")
-
-
 def assert_manages(dev: SeveralManagers, containers: dict[str, traces.Process]) -> None:
     """The cluster has the containers from before, and takes changes."""
     dev.until_agents_answer()
@@ -82,7 +77,7 @@ def test_an_old_worker_is_refused_and_keeps_its_containers(tmp_path: Path, commi
         assert traces.all_containers(dev.paths, dev.config.nodes) == containers
         assert all(dev.answers(node, 8080) for node in dev.config.nodes for _ in range(4))
 
-        allow_slow_restarts(dev)
+        dev.allow_slow_restarts()
         restart(dev, "w1")
         assert_manages(dev, containers)
 
@@ -96,7 +91,7 @@ def test_an_old_manager_holds_the_others_back_until_all_are_upgraded_together(tm
             dev = stack.enter_context(several_managers("t"))
         containers = start_web(dev, release, 4)
         with release.as_command():
-            allow_slow_restarts(dev)
+            dev.allow_slow_restarts()
         for name in dev.config.nodes:
             hosts.add_installed(name, dev.paths.socket(name))
             script = f"PYTHONPATH={ROOT} {sys.executable} {tmp_path}/restart.py {dev.paths.name} {name}"

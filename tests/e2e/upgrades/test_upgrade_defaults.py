@@ -1,7 +1,6 @@
 """An upgrade with no option set says what changes, keeps its backup on the manager, and makes the cluster safe."""
 
 import json
-import re
 import shlex
 import sys
 from collections.abc import Iterator
@@ -86,7 +85,7 @@ def test_the_cluster_becomes_closed_and_its_services_strict(dev: DevCluster, tmp
 
     backup = dev.paths.state("m1") / UPGRADE_BACKUP
     assert (backup.stat().st_uid, backup.stat().st_mode & 0o777, is_encrypted(backup)) == (0, 0o600, False)
-    restore(dev, told)
+    restore(dev, told, "restore web --from")
     until_level(dev, FEATURE_LEVEL)
     dev.until("the closed network", lambda: dev.call(ClusterClient.cluster).spec.closed_ingress)
     assert not is_strict(dev)
@@ -119,7 +118,7 @@ def test_what_was_chosen_stays_and_the_release_restores_the_locked_backup(
     (tmp_path / "key").write_text(key)
     with release.for_new_nodes():
         restart(dev, "m1")
-    restore(dev, told, "--passphrase-file", str(tmp_path / "key"))
+    restore(dev, told, "volume use data --node", "--passphrase-file", str(tmp_path / "key"))
     until_level(dev, release.level)
     assert "NEW=1" not in dev.covey("exec", "web", "env")
 
@@ -128,14 +127,15 @@ def node_id(dev: DevCluster) -> str:
     return str(json.loads((dev.paths.run("m1") / "node.json").read_text())["node_id"])
 
 
-def restore(dev: DevCluster, told: str, *options: str) -> None:
-    """Do what the upgrade has printed."""
+def restore(dev: DevCluster, told: str, choice: str, *options: str) -> None:
+    """Do what the upgrade has printed. The cluster must then advise the command `choice`, for the new node."""
     former = node_id(dev)
     (line,) = (each for each in told.splitlines() if "covey cluster restore" in each)
     dev.covey("leave", "--force", node="m1")
     dev.covey(*shlex.split(line)[1:], *options, node="m1")
-    advice = re.compile(f"covey ((?:restore web --from|volume use data --node) {node_id(dev)})")  # by release
-    dev.covey(*dev.until("the advice", lambda: advice.search(dev.covey("cluster", "status")))[1].split())
+    advice = f"{choice} {node_id(dev)}"
+    dev.until("the advice", lambda: f"covey {advice}" in dev.covey("cluster", "status"))
+    dev.covey(*advice.split())
     dev.until("the former node to be down", lambda: "Down" in dev.covey("node", "ls"))
     dev.covey("node", "rm", former)
     dev.until_ready("web")
