@@ -354,7 +354,7 @@ class VolumeOperations:
             users=users.get(volume.name, ()),
             anonymous=volume.anonymous,
             mark=to_message(volume.mark or VolumeMark(), objects_pb2.VolumeMark),
-            source=volume.source and to_message(volume.source, objects_pb2.VolumeMark),
+            source=to_message(volume.source, objects_pb2.VolumeMark) if volume.source else None,
             trash_off=not self._node.runtime.trash.policy.retention_ns,
             set_aside=[
                 volumes_pb2.SetAside(id=each.id, at_ns=each.at_ns, cause=each.cause, bytes=each.bytes)
