@@ -176,10 +176,9 @@ def test_a_certificate_is_renewed_in_time_despite_a_crash() -> None:
                     host.died() or certificate.read_bytes() != before
                 ),
             )
-            if not host.died():
-                break
-            assert certificate.read_bytes() == before
+            is_renewed = certificate.read_bytes() != before  # the crash may hit the next renewal
             assert restarted(host).node_id == joined.node_id
+            if is_renewed:
+                break
         assert certificate.read_bytes() != first
         assert kill_at > 3, "some step was not hit"
-        assert host.info().node_id == joined.node_id

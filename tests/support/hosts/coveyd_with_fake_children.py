@@ -2,7 +2,7 @@
 
 NAME=VALUE sets a limit. With KILL_AT=n in the environment, it kills itself with SIGKILL just before the
 n-th rename or removal in its state directory, so that tests can crash it between any two steps.
-It writes `change n` to stderr for each of them.
+It writes a line to stderr for each of them. To remove a file that does not exist is no step.
 """
 
 import asyncio
@@ -31,11 +31,12 @@ def die_at(number: int, state: str) -> None:
             nonlocal count
             directory = options.get("dir_fd")
             base = os.readlink(f"/proc/self/fd/{directory}") + "/" if directory is not None else ""
-            if (base + os.fspath(arguments[0])).startswith(state):
+            path = base + os.fspath(arguments[0])
+            if path.startswith(state) and os.path.lexists(path):
                 count += 1
                 if count == number:
                     os.kill(os.getpid(), signal.SIGKILL)
-                os.write(2, f"change {count}\n".encode())
+                os.write(2, f"change {count}: {original.__name__} {path}\n".encode())
             return original(*arguments, **options)
 
         return change
