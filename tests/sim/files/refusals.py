@@ -61,6 +61,9 @@ class Refusals:
 
     def _find_harms(self, before: ServiceSpec, spec: ServiceSpec, mount: Mount, data: Data) -> Iterator[str]:
         sources = {each.target: each.source for each in spec.task.container.mounts}
+        paths = data.writers[spec.name]
+        if mount.target not in paths and all(sources.get(each) == mount.source for each in paths):
+            return  # the data returns to where it was written, from a path at which it never was
         if sources.get(mount.target) != mount.source:
             self._left.add((spec.name, data, data.writes))
             yield f"leaves {data.place} at {mount.target}"

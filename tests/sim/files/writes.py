@@ -11,6 +11,7 @@ accepted risk of leaving a folder. The limits are those of ADR 79: a folder, or 
 once its node has had the time to report it, and services that their constraints keep apart share nothing.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -35,7 +36,7 @@ class Data:
 
     place: Place
     writes: Rows = frozenset()
-    writers: set[str] = field(default_factory=set[str])
+    writers: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))  # and their paths
     is_reported: bool = False
     may_leave: dict[str, str] = field(default_factory=dict[str, str])
     chosen_host: str = ""  # `volume use` lets its slots go there
@@ -75,7 +76,10 @@ class Ledger:
         own = [each for each in self.world.tables.all(Task) if self.world.name_of(each) == spec.name]
         slots = {each.slot for each in self.world.wanted_tasks() if each in own} or {1}
         slots = slots & {each.slot for each in own if each.node_id} or {min(slots)}
+        read = {e.source for e in spec.task.container.mounts if e.read_only} - {*stack.written_names(spec)}
         for key, held in [each for each in self.held.items() if each[0].service == spec.name]:
+            if held.is_shared and key.name in read:
+                continue  # `separate` is about the volumes that a service writes
             if held.is_shared and stack.is_separate(spec) and key.slot not in slots:
                 del self.held[key]
             else:
@@ -125,12 +129,12 @@ class Ledger:
                 )
 
     def write(self, container: RunningContainer) -> None:
-        for at in self.world.mounted(container).values():
+        for path, at in self.world.mounted(container).items():
             if at.writes:
                 self._count += 1
                 data = self._meant[container.task.id, at.place.source]
                 data.writes, data.is_set_aside = data.writes | {self._count}, False
-                data.writers.add(container.revision.spec.name)
+                data.writers[container.revision.spec.name].add(path)
                 self.world.write(container, at.place, self._count)
 
     def _home(self, place: Place) -> Data:
