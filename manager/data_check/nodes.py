@@ -35,7 +35,8 @@ def node_removed(draft: Draft) -> Iterator[Risk]:
     for node in (each.before for each in changes if isinstance(each.before, Node) and each.after is None):
         known = KnownCopies(view)
         for volume in sorted(view.find(Volume, BY_NODE, node.id), key=lambda each: each.name):
-            if has_directory(volume) and not volume.is_remote and is_written(view, volume):
+            has_data = is_written(view, volume) or (draft.get(Volume, volume.id) or volume).is_written
+            if has_directory(volume) and not volume.is_remote and has_data:
                 yield from _lost_volume(known, view, node, volume)
         for volume, best in _best_copies(known, view, node.id):
             remedy = way_back(known, best) if best.advice else "start the node again, and move the volume"

@@ -31,7 +31,7 @@ from covey.model.objects import (
     VolumeMark,
 )
 from covey.model.services.timeline import may_have_run
-from covey.model.states import VolumeFault
+from covey.model.states import NodeState, VolumeFault
 from covey.model.volume_history import branch_of
 from covey.model.volume_marks import fault_of, mark_of, owner_of
 from covey.model.volume_states import BUSY, IN_DOUBT, MISSING, NEW, OLD, READY, is_told
@@ -288,6 +288,8 @@ def node_removed(draft: Draft, node: Node) -> None:
     spares.forget_node(draft, node.id)
     if not is_migrated(draft):
         return
+    # If it is still up, it will never report the last writes of its tasks.
+    draft.put(replace(node, status=replace(node.status, state=NodeState.DOWN)))
     node_silent(draft, node)
     drop_standbys_on(draft, node.id)
     for volume in draft.find(Volume, BY_NODE, node.id):

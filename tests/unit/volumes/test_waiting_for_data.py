@@ -5,6 +5,7 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
+from covey.errors import FailedPrecondition
 from covey.model.data_reports import left_data
 from covey.model.objects import Endpoint, MissingData, VolumeOperation
 from covey.model.specs import ClusterSpec, DataWait
@@ -310,6 +311,17 @@ def test_an_update_while_the_node_is_silent_fails_only_if_the_wait_has_no_end(wa
         assert (state, [task.id for task in cluster.live(id)]) == (UpdateState.PAUSED, [old.id])
     else:
         assert (state, cluster.where(id)) == (UpdateState.COMPLETED, ["a"])
+
+
+def test_a_node_that_is_removed_while_it_is_up_may_have_unreported_writes() -> None:
+    cluster = DataCluster()
+    cluster.writes = lambda _task, _mount: False
+    id = cluster.deploy_on_c()
+    with pytest.raises(FailedPrecondition, match="has its data in volume data on node c"):
+        cluster.risks_of(lambda: cluster.remove_node("c"))
+    cluster.remove_node("c")
+    cluster.run(2)
+    assert [task.node_id for task in cluster.live(id)] == [""]
 
 
 def test_a_volume_that_is_moved_has_no_task_and_no_wait_runs_out() -> None:
