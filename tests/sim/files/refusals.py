@@ -30,9 +30,12 @@ class Refusals:
         self._with_other_image: set[str] = set()
         self._left: set[tuple[str, Data, Rows]] = set()  # by which service, and after which writes
 
-    def on_change(self, spec: ServiceSpec, *, is_new: bool) -> None:
+    def on_change(self, spec: ServiceSpec, *, is_new: bool, stable: ServiceSpec | None) -> None:
+        """If the change begins a trial, the tasks beside its canaries get the spec `stable`."""
         before, self._asked[spec.name] = self._asked.get(spec.name), spec
-        self._are_ordinary.append(not is_new and before is not None and _placed(before) == _placed(spec))
+        keeps_mounts = stable is None or stable.task.container.mounts == spec.task.container.mounts
+        is_same = before is not None and _placed(before) == _placed(spec)
+        self._are_ordinary.append(not is_new and is_same and keeps_mounts)
         if before is not None and before.task.container.image != spec.task.container.image:
             self._with_other_image.add(spec.name)
         for mount in before.task.container.mounts if before else ():
@@ -61,9 +64,8 @@ class Refusals:
 
     def _find_harms(self, before: ServiceSpec, spec: ServiceSpec, mount: Mount, data: Data) -> Iterator[str]:
         sources = {each.target: each.source for each in spec.task.container.mounts}
-        paths = data.writers[spec.name]
-        if mount.target not in paths and all(sources.get(each) == mount.source for each in paths):
-            return  # the data returns to where it was written, from a path at which it never was
+        if (path := data.writers[spec.name]) != mount.target and sources.get(path) == mount.source:
+            return  # the data stays at the path at which it was last written
         if sources.get(mount.target) != mount.source:
             self._left.add((spec.name, data, data.writes))
             yield f"leaves {data.place} at {mount.target}"

@@ -195,7 +195,9 @@ class FilesWorld(OperatorWorld):
         for change in commit.changes:
             before, after = change.before, change.after
             if isinstance(after, Service) and (before is None or before.revision_id != after.revision_id):
-                self.refusals.on_change(self._spec_of(after), is_new=before is None)
+                trial = after.trial if before and not before.trial else None
+                stable = trial and self.history.revisions[trial.stable_revision_id].spec
+                self.refusals.on_change(self._spec_of(after), is_new=before is None, stable=stable)
                 self.ledger.on_change(self._spec_of(after))
             elif isinstance(before, Node) and after is None and not self._has_joined_again(before.id):
                 self.ledger.on_node_removal(self.host_of(before.id))

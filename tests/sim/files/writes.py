@@ -11,7 +11,6 @@ accepted risk of leaving a folder. The limits are those of ADR 79: a folder, or 
 once its node has had the time to report it, and services that their constraints keep apart share nothing.
 """
 
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -36,7 +35,7 @@ class Data:
 
     place: Place
     writes: Rows = frozenset()
-    writers: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))  # and their paths
+    writers: dict[str, str] = field(default_factory=dict[str, str])  # each with the path of its last write
     is_reported: bool = False
     may_leave: dict[str, str] = field(default_factory=dict[str, str])
     chosen_host: str = ""  # `volume use` lets its slots go there
@@ -134,7 +133,7 @@ class Ledger:
                 self._count += 1
                 data = self._meant[container.task.id, at.place.source]
                 data.writes, data.is_set_aside = data.writes | {self._count}, False
-                data.writers[container.revision.spec.name].add(path)
+                data.writers[container.revision.spec.name] = path
                 self.world.write(container, at.place, self._count)
 
     def _home(self, place: Place) -> Data:
