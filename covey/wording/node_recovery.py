@@ -77,11 +77,9 @@ def question_text(plan: RecoveryPlan) -> str:
 def switch_warnings(plan: RecoveryPlan) -> list[str]:
     """Say what people have to know before the switches of a plan."""
     switches = [each for each in plan.switches if not each.skipped]
-    if not switches:
-        return []
     return [
         *(text for each in switches for text in each.warnings),
-        *([cut_off_text(plan.node)] if plan.down_at_ns else []),
+        *([cut_off_text(plan.node)] if switches and plan.down_at_ns else []),
     ]
 
 

@@ -12,8 +12,7 @@ from covey.model.objects import Cluster, Node, NodeReboot, Volume
 from covey.model.routing.address_records import AUTO, dns_address_setting
 from covey.model.specs import NodeSpec
 from covey.model.standbys import is_complete, standby_node
-from covey.model.states import NodeRole, NodeState, VolumeState
-from covey.model.volume_states import has_directory
+from covey.model.states import NodeRole, NodeState
 from covey.wording.nodes import unfinished_reboot_text
 from manager.ca.admission import check_feature_level
 from manager.group.roles import quorum
@@ -90,9 +89,7 @@ def remove_node(draft: Draft, node_id: str, force: bool) -> list[Volume]:
             "the node until another one has a copy, load the image again, or use --force to lose it"
         )
     _check_standbys(draft, node, force=force)
-    found = (each for each in draft.find(Volume, BY_NODE, node_id) if each.is_written and has_directory(each))
-    lost = [each for each in found if not each.is_remote and each.state is not VolumeState.OLD]
-    node_removed(draft, node)
+    lost = node_removed(draft, node)
     draft.delete(Node, node_id)
     return sorted(lost, key=lambda each: each.name)
 

@@ -34,7 +34,7 @@ from covey.model.services.timeline import may_have_run
 from covey.model.states import NodeState, VolumeFault
 from covey.model.volume_history import branch_of
 from covey.model.volume_marks import fault_of, mark_of, owner_of
-from covey.model.volume_states import BUSY, IN_DOUBT, MISSING, NEW, OLD, READY, is_told
+from covey.model.volume_states import BUSY, IN_DOUBT, MISSING, NEW, OLD, READY, has_directory, is_told
 from covey.model.volumes import is_folder, volume_name
 from manager.store.draft import Draft
 from manager.store.lookup import get_cluster
@@ -282,15 +282,24 @@ def node_silent(draft: Draft, node: Node) -> None:
             records.amend(draft, replace(volume, was_in_use=True))
 
 
-def node_removed(draft: Draft, node: Node) -> None:
-    """Record that a node is being removed. Bound volumes stay, so their tasks wait for a restore or an empty start."""
+def node_removed(draft: Draft, node: Node) -> list[Volume]:
+    """Record that a node is being removed, and return its volumes that may have data, as they were.
+
+    Bound volumes stay, so their tasks wait for a restore or an empty start.
+    """
     doubts.note_heard(draft, node.id)
     spares.forget_node(draft, node.id)
-    if not is_migrated(draft):
-        return
     # If it is still up, it will never report the last writes of its tasks.
     draft.put(replace(node, status=replace(node.status, state=NodeState.DOWN)))
     node_silent(draft, node)
+    written = (each for each in draft.find(Volume, BY_NODE, node.id) if each.is_written)
+    with_data = [e for e in written if has_directory(e) and not e.is_remote and e.state is not OLD]
+    if is_migrated(draft):
+        _lose_volumes(draft, node)
+    return with_data
+
+
+def _lose_volumes(draft: Draft, node: Node) -> None:
     drop_standbys_on(draft, node.id)
     for volume in draft.find(Volume, BY_NODE, node.id):
         # In a recovered cluster, a global service waits for the backups of the nodes that it had.

@@ -28,6 +28,11 @@ def test_each_task_runs_with_its_own_files_or_waits() -> None:
     assert run_seeds(1, 12, "files") == []
 
 
+@pytest.mark.parametrize("seed", [1492092, 1492140, 1492373, 1492460])
+def test_rollbacks_readers_and_canaries_keep_their_files(seed: int) -> None:
+    assert run_seeds(seed, 1, "files") == []
+
+
 def test_a_seed_gives_the_same_run_again() -> None:
     runs = [FilesWorld(3) for _ in range(2)]
     for world in runs:

@@ -136,7 +136,7 @@ def lose_w1(dev: DevCluster) -> None:
     until_sent(dev)
     nodes.power_loss(dev.paths, "w1")
     dev.until("the advice", lambda: "db (standby on w2)" in dev.covey("cluster", "status"))
-    dev.allow_slow_restarts()  # a frozen agent is not down meanwhile
+    dev.allow_slow_restarts("30s")  # a frozen agent is not down meanwhile
     dev.kill("w2", "agent")  # its next session has that period
     dev.until("a plan", lambda: "gives up" in dev.covey("node", "recover", "--plan", "w1"))
 

@@ -52,7 +52,7 @@ def test_a_volume_that_was_moved_away_from_a_stopped_one_can_move_back(tmp_path:
         with release.for_new_nodes():
             dev = stack.enter_context(several_managers("v", managers=1, workers=1))
         with release.as_command():
-            dev.allow_slow_restarts()
+            dev.allow_slow_restarts("30s")
             dev.covey("node", "update", "--availability", "pause", "m1")
             dev.covey("run", "-d", "--name=box", "-v", "rows:/data", dev.tools, *COUNTS_RUNS)
             until_log(dev, "box", "2")

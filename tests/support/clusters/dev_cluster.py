@@ -120,9 +120,9 @@ class DevCluster:
         self.covey("service", "scale", "--detach", f"{service}={replicas}")
         self.until_ready(service)
 
-    def allow_slow_restarts(self) -> None:
+    def allow_slow_restarts(self, heartbeat: str = "20s") -> None:
         """Have managers wait longer for agents: on a busy machine, one may restart so slowly that its node is down."""
-        self.covey("cluster", "update", "--dispatcher-heartbeat", "30s")
+        self.covey("cluster", "update", "--dispatcher-heartbeat", heartbeat)
 
     def until_ready(self, service: str) -> None:
         """Wait until exactly the desired tasks run, and all nodes send them traffic.

@@ -319,9 +319,11 @@ def test_a_node_that_is_removed_while_it_is_up_may_have_unreported_writes() -> N
     id = cluster.deploy_on_c()
     with pytest.raises(FailedPrecondition, match="has its data in volume data on node c"):
         cluster.risks_of(lambda: cluster.remove_node("c"))
-    cluster.remove_node("c")
+    lost = []
+    cluster.write(lambda draft: lost.extend(remove_node(draft, "c", force=True)))
     cluster.run(2)
     assert [task.node_id for task in cluster.live(id)] == [""]
+    assert [each.name for each in lost] == ["data"]
 
 
 def test_a_volume_that_is_moved_has_no_task_and_no_wait_runs_out() -> None:
