@@ -21,7 +21,12 @@ def test_a_week_of_the_shop(dev: DevAppCluster, tmp_path: Path) -> None:
     build_and_open(shop, tmp_path / "buildah")
     for day in (scale, restore, lose_power, release_during_slow_work, change_the_password, fail_twice):
         print(f"\n=== {day.__name__}")
-        day(shop)
+        try:
+            day(shop)
+        except AssertionError:
+            shop.covey("stack", "ps", "--no-trunc", "shop")  # why tasks have ended
+            shop.covey("service", "logs", "--timestamps", "--tail=100", "shop_web")
+            raise
         shop.check_data()
 
 
