@@ -115,6 +115,11 @@ def _last_to_run(old: Side, new: Side) -> Side:
     specs = [each.spec for task in tasks if (each := old.view.get(Revision, task.revision_id))]
     if not specs or any(same_image(each, old.spec) for each in specs):
         return old
+    last, mounts = specs[-1].task.container.mounts, old.spec.task.container.mounts
+    if mounts == new.spec.task.container.mounts and {e.source for e in last}.isdisjoint(
+        e.source for e in mounts
+    ):
+        return old  # that image has run on other files, and the risk of leaving them is accepted already
     task = replace(specs[-1].task, placement=old.spec.task.placement)  # its risks are accepted already
     return Side(old.view, old.service, replace(specs[-1], mode=old.spec.mode, task=task))
 

@@ -28,8 +28,8 @@ def test_each_task_runs_with_its_own_files_or_waits() -> None:
     assert run_seeds(1, 12, "files") == []
 
 
-@pytest.mark.parametrize("seed", [1492092, 1492140, 1492373, 1492460])
-def test_rollbacks_readers_and_canaries_keep_their_files(seed: int) -> None:
+@pytest.mark.parametrize("seed", [1492092, 1492140, 1492373, 1492460, 1493001, 1493173, 1493282, 1493392])
+def test_a_seed_that_once_failed(seed: int) -> None:
     assert run_seeds(seed, 1, "files") == []
 
 

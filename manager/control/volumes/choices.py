@@ -16,9 +16,12 @@ from msgspec.structs import replace
 
 from covey.derived.bindings import bound_mounts, counts_as_written
 from covey.derived.known_copies import down_at_ns, is_out_of_reach
+from covey.derived.waits import why_waiting
+from covey.derived.wanted_volumes import WaitCause
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.assignments import ReportedVolume
 from covey.model.binding_owners import CLUSTER, is_of_node
+from covey.model.data_waits import awaits_data
 from covey.model.names import listed, node_name
 from covey.model.objects import Binding, Fork, Node, Retirement, SpareCopy, Task, Volume, VolumeMark
 from covey.model.standbys import standby_node
@@ -106,6 +109,12 @@ def use_files(
 def _is_at_hand(view: View, volume: Volume) -> bool:
     """Tell whether a person who replaces a volume could also have gone on with it, and so discards its files."""
     return volume.state is READY and not is_out_of_reach(view, volume)
+
+
+def _is_choice_awaited(view: View, volume: Volume) -> bool:
+    """Tell whether a task waits to be told which files a name means. The bindings of global services do not tell it."""
+    waits = (why_waiting(Indexed(view), each) for each in view.all(Task) if awaits_data(each))
+    return any(e and e.cause is WaitCause.SEVERAL and e.volume.name == volume.name for e in waits)
 
 
 class _Chooser:
@@ -305,7 +314,7 @@ class _Chooser:
             )
         if coming:
             note_rewound(draft, chosen)
-        if not self._bindings(chosen):
+        if not self._bindings(chosen) or _is_choice_awaited(draft, chosen):
             records.bind(draft, CLUSTER, chosen)
         left = {each.id for each in sources}
         for other in draft.find(Volume, BY_VOLUME, chosen.name):

@@ -30,8 +30,11 @@ class Refusals:
         self._with_other_image: set[str] = set()
         self._left: set[tuple[str, Data, Rows]] = set()  # by which service, and after which writes
 
-    def on_change(self, spec: ServiceSpec, *, is_new: bool, stable: ServiceSpec | None) -> None:
+    def on_change(
+        self, spec: ServiceSpec, *, is_new: bool, is_rollback: bool, stable: ServiceSpec | None
+    ) -> None:
         """If the change begins a trial, the tasks beside its canaries get the spec `stable`."""
+        targets = {each.target for each in spec.task.container.mounts}
         before, self._asked[spec.name] = self._asked.get(spec.name), spec
         keeps_mounts = stable is None or stable.task.container.mounts == spec.task.container.mounts
         is_same = before is not None and _placed(before) == _placed(spec)
@@ -42,7 +45,8 @@ class Refusals:
             if is_new and self.world.is_on_server(mount.source):
                 continue  # by ADR 79, only its bindings outlive a service, and a file server's volume has none
             for data in self._written(before, mount):
-                if is_new and (spec.name, data, data.writes) in self._left:
+                is_undone = is_rollback and mount.target not in targets
+                if (is_new or is_undone) and (spec.name, data, data.writes) in self._left:
                     continue  # it was told so once, and has not written since
                 self._harms += ((spec.name, each) for each in self._find_harms(before, spec, mount, data))
 
@@ -67,6 +71,8 @@ class Refusals:
         if (path := data.writers[spec.name]) != mount.target and sources.get(path) == mount.source:
             return  # the data stays at the path at which it was last written
         if sources.get(mount.target) != mount.source:
+            if self._is_prepared(sources.get(mount.target)):
+                return
             self._left.add((spec.name, data, data.writes))
             yield f"leaves {data.place} at {mount.target}"
         elif data.place.is_on_server or data.place.is_folder:
@@ -77,6 +83,13 @@ class Refusals:
             return
         elif stack.allows(before, data.place.host) and not stack.allows(spec, data.place.host):
             yield f"is kept off {data.place}"
+
+    def _is_prepared(self, source: str | None) -> bool:
+        """Whether the only files of a name are from a restore, and no slot has them."""
+        ledger = self.world.ledger
+        found = [each for each in ledger.homes.values() if each.place.source == source and each.writes]
+        is_held = any(each.data in found for each in ledger.held.values())
+        return len(found) == 1 and found[0].is_restored and not is_held
 
     def _keeps_slot(self, spec: ServiceSpec, data: Data) -> bool:
         held = (key for key, each in self.world.ledger.held.items() if each.data is data)

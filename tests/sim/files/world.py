@@ -197,7 +197,10 @@ class FilesWorld(OperatorWorld):
             if isinstance(after, Service) and (before is None or before.revision_id != after.revision_id):
                 trial = after.trial if before and not before.trial else None
                 stable = trial and self.history.revisions[trial.stable_revision_id].spec
-                self.refusals.on_change(self._spec_of(after), is_new=before is None, stable=stable)
+                is_rollback = bool(self.history.revisions[after.revision_id].restores)
+                self.refusals.on_change(
+                    self._spec_of(after), is_new=before is None, is_rollback=is_rollback, stable=stable
+                )
                 self.ledger.on_change(self._spec_of(after))
             elif isinstance(before, Node) and after is None and not self._has_joined_again(before.id):
                 self.ledger.on_node_removal(self.host_of(before.id))

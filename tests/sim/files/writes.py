@@ -37,6 +37,7 @@ class Data:
     writes: Rows = frozenset()
     writers: dict[str, str] = field(default_factory=dict[str, str])  # each with the path of its last write
     is_reported: bool = False
+    is_restored: bool = False
     may_leave: dict[str, str] = field(default_factory=dict[str, str])
     chosen_host: str = ""  # `volume use` lets its slots go there
     is_of_node: bool = False  # a global task has been given it
@@ -320,7 +321,8 @@ class Ledger:
         yield keep
 
     def on_restore(self, place: Place, rows: Rows) -> None:
-        self._home(place).writes = rows
+        data = self._home(place)
+        data.writes, data.is_restored = rows, True
         self.seen["a restore"] += 1
 
     def on_removal(self, place: Place) -> None:

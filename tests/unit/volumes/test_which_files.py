@@ -287,6 +287,16 @@ def test_a_writer_with_several_candidates_waits_for_a_choice(choice: str) -> Non
     assert cluster.where(id) == ["c" if choice == "use" else "a"]
 
 
+def test_a_writer_can_be_given_the_files_of_a_global_task() -> None:
+    cluster = MovingCluster()
+    cluster.deploy("each", "mode=global")
+    id = cluster.deploy()
+    assert why_waiting(cluster.tables, cluster.waiting(id)[0]).cause is WaitCause.SEVERAL
+    cluster.use("c")
+    cluster.run(2)
+    assert cluster.where(id) == ["c"]
+
+
 def test_constraints_choose_among_candidates() -> None:
     cluster = DataCluster()
     for name in "bc":
