@@ -86,14 +86,16 @@ def _print_moved(move: PlannedMove, source: Disk, target: Disk) -> None:
             f"Moved volume {name}{f' ({data_size(size)})' if size >= 0 else ''} from {old} to {node_name(target.node)}."
         )
         if name not in move.standby_volumes:
-            echo(old_copy_text(name, old))
+            echo(old_copy_text(name, old, stays=True))
     if move.standby_volumes:
         old, names = node_name(source.node), listed(move.standby_volumes)
         keeper = "another node gets" if move.leaves_node else "that node keeps"
         echo(f"The old copy of {names} goes to the trash of {old}, and {keeper} the standby.")
 
 
-def old_copy_text(name: str, node: str) -> str:
-    """Say how to remove the copy that a volume has left on a node."""
+def old_copy_text(name: str, node: str, *, stays: bool) -> str:
+    """Say what becomes of the copy that a volume has left on a node."""
+    if not stays:
+        return f"The old copy of {name} goes to the trash of {node}, where it expires; see `covey trash ls`."
     remove = f"covey volume rm --node {node} {name}"
     return f"The old copy of {name} stays in the trash of {node} until you remove it: {remove}"

@@ -8,7 +8,7 @@ from covey.errors import FailedPrecondition
 from covey.io.waiting import Poll
 from covey.model.assignments import ReportedVolume
 from covey.model.names import listed, node_name
-from covey.model.objects import Node, Volume, VolumeMark
+from covey.model.objects import Node, Volume, VolumeLocation, VolumeMark
 from covey.model.states import NodeState, VolumeFault, VolumeState
 from covey.v1 import assignments_pb2, control_pb2, volumes_pb2
 from covey.v1.node_calls_pb2 import NodeCallRequest
@@ -25,10 +25,10 @@ RETIRE_POLL_S = 0.2
 
 
 class ChosenFiles(NamedTuple):
-    """The services whose tasks get other files, and the volumes that go to the trash: their names and nodes."""
+    """The services whose tasks get other files, and the volumes that go to the trash."""
 
     service_ids: Sequence[str]
-    left: Sequence[tuple[str, str]]
+    left: Sequence[VolumeLocation]
     warnings: Sequence[str]
 
 
@@ -84,7 +84,7 @@ async def use_volume(
         )
         answer = await change_once(lambda: cluster.channel.call(ControlService.use_volume, request))
         if not answer.from_trash:
-            left = [(each.name, each.node_id) for each in answer.left]
+            left = [from_message(each, VolumeLocation) for each in answer.left]
             return ChosenFiles(list(answer.service_ids), left, list(answer.warnings))
         if all(answer.from_trash.values()):
             for each, id in sorted(answer.from_trash.items()):

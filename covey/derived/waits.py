@@ -272,9 +272,14 @@ class Waits(WantedVolumes):
             mount
             for mount in (server.mounts if server and server.evidence >= Evidence.NAME else ())
             if is_on_server(mount)
-            or any(is_on_file_server(mount, each) for each in tasks)
+            or any(is_on_file_server(mount, each) and self._has_mount(each, mount) for each in tasks)
             or (not mount.volume_options and any(e.is_remote for e in self.view.volumes_named(mount.source)))
         ]
+
+    def _has_mount(self, task: Task, mount: Mount) -> bool:
+        revision = self.view.get(Revision, task.revision_id)
+        mounts = revision.spec.task.container.mounts if revision else ()
+        return any((each.source, each.target) == (mount.source, mount.target) for each in mounts)
 
     def silent_servers(self, task: Task) -> list[Task]:
         """List the tasks on silent nodes that may still run a server on the files of this one, even if told to stop."""

@@ -23,6 +23,7 @@ from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.backups import has_dump, time_text
 from covey.model.names import listed, node_name
 from covey.model.objects import Node, Service, Volume, VolumeMark
+from covey.model.project_data import is_kept_name
 from covey.model.quantity import plural
 from covey.model.services.slot_key import is_global_place, slot_number
 from covey.model.specs import BackupPolicy, Mount, ServiceSpec
@@ -263,8 +264,17 @@ def _by_name(
 ) -> dict[str, ChosenBackup]:
     """Map the name of each volume on the node of the restore to its backup, for the service that the backups are of."""
     paths, names = _paths_before(target), {mount.target: name for name, mount in mounts.items()}
-    volumes = (each.series.source.volume for each in files)
-    return {names.get(paths.get(old, ""), old): each for old, each in zip(volumes, files, strict=True)}
+    found = dict[str, ChosenBackup]()
+    for each in files:
+        old = each.series.source.volume
+        # An anonymous volume gets another name when its service is created again.
+        path = paths.get(old, each.backup.path if is_kept_name(target.name, old) else "")
+        if (name := names.get(path, old)) in found:
+            raise InvalidArgument(
+                f"{found[name].series.name} and {each.series.name} are both of {path}; name one"
+            )
+        found[name] = each
+    return found
 
 
 def _by_path(

@@ -5,25 +5,31 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from covey.model.backups import SeriesEntry, slot_name
-from covey.model.objects import BackupSource, Service
+from covey.model.objects import BackupSeries, BackupSource, Service
 from covey.model.updates.stable_revision import stable_revision
+from covey.model.volume_history import VolumeHistory
 from manager.store.view import BY_NAME, View
 
-from .known_series import live_series
 from .sources import slots_of
 
 
 def shared_series(view: View, name: str) -> dict[str, tuple[str, str]]:
     """Find the series of other services that save the volumes of a service or slot, with its slots and mount points."""
     name = name.partition(":")[0]
-    found, live = dict[str, tuple[str, str]](), [each for each in live_series(view) if each.source.volume]
+    found, series = dict[str, tuple[str, str]](), [e for e in view.all(BackupSeries) if e.source.volume]
     for service in view.find(Service, BY_NAME, name.partition(".")[0]):
-        own = {each.source.lineage for each in live if each.source.service == service.name}
+        own = {
+            each.source.lineage
+            for each in series
+            if each.source.service == service.name and not each.has_ended
+        }
         for slot in slots_of(view, service, stable_revision(view, service).spec):
             if name in (service.name, slot_name(BackupSource(service.name, slot.place))):
-                targets = {e.volume.id: e.mount.target for e in slot.bound if e.volume.id not in own}
+                targets = {id: e.mount.target for e in slot.bound for id in VolumeHistory(e.volume).ids - own}
                 found |= {
-                    e.id: (slot.place, targets[e.source.lineage]) for e in live if e.source.lineage in targets
+                    e.id: (slot.place, targets[e.source.lineage])
+                    for e in series
+                    if e.source.lineage in targets
                 }
     return found
 

@@ -58,7 +58,8 @@ def check_plan(transaction: Transaction, tables: Tables) -> None:
     for before, after in _rebound(transaction, tables, "a plan"):
         old, new = tables.get(Volume, before.volume_id), state.get(Volume, after.volume_id)
         if is_folder(new.name) and any(
-            new.id in e.volume_ids and e.desired_state.wants_up for e in tables.all(Task)
+            e.desired_state.wants_up and (new.id in e.volume_ids if e.volume_ids else e.node_id == new.home)
+            for e in tables.all(Task)
         ):
             continue
         if (old.is_written and not _is_released(tables, before)) or (

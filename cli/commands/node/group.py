@@ -487,8 +487,8 @@ def rm(host: Host, nodes: tuple[str, ...], force: bool) -> None:
 
     If a node with data is down, start it again, which loses nothing, or first run `covey node recover`.
 
-    The cluster forgets their volumes, and names those that have data. Tasks that waited for them start without it;
-    a cluster that refuses risky changes needs --accept-risk for that.
+    The cluster forgets their volumes, and names those that have data. Tasks that need them wait for a restore or an
+    empty start, so that is a risky change, and needs --accept-risk.
     """
     from covey.wording.volumes import forgotten_lines  # here, because `covey node ls` needs none of it
 

@@ -106,9 +106,9 @@ def use(host: Host, name: str, node: str, source: str, quiet: bool, detach: bool
             # What a host had before it joined again is the very copy that is now active.
             gone = (each for each in nodes if each.status.state is not NodeState.READY)
             same_host = {each.id for each in gone if node_name(each) == node_name(found)}
-            for left, node_id in done.left:
-                if node_id not in same_host:
-                    echo(old_copy_text(left, NodeNames(nodes).typed(node_id)))
+            for left in (each for each in done.left if each.node_id not in same_host):
+                stays = left.retirement is not None and left.retirement.is_permanent
+                echo(old_copy_text(left.name, NodeNames(nodes).typed(left.node_id), stays=stays))
             return (await moved_services(cluster, done.service_ids, [name]))[0]
 
     with restarts.reporting():

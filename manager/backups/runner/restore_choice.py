@@ -223,7 +223,7 @@ class RestoreChoice:
             return str(refusal)
         if self._backups:
             return ""
-        if self._found or any(copies_of(self._known, slot, name) for name in names):
+        if self._found or any(copies_of(self._known, slot, name) for name in slot.volumes):
             return f"{slot.target.shown} has no backup to go on from; name another copy with --from"
         return f"no copy of the data of {slot.target.shown} is known; `covey backup ls` and `covey trash ls` list all"
 

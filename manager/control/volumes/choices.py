@@ -154,8 +154,14 @@ class _Chooser:
                 f"volume {name} is on a file server or in memory, so no node has a copy of its own; use a constraint to "
                 "choose the node of a task"
             )
-        is_named = found and (self._bindings(found) or draft.find(Binding, BY_REPLACED, found.id))
-        return found if found is not None and (found.is_written or is_named) else None
+        return found if found is not None and (found.is_written or self._is_named(found)) else None
+
+    def _is_named(self, volume: Volume) -> bool:
+        """Tell whether a binding means or misses a directory. A lost volume may only be presumed to have had writes."""
+        origin = self._draft.get(Volume, volume.origin)
+        if origin is not None and self._bindings(origin) and self._is_same(origin, volume):
+            return True
+        return bool(self._bindings(volume) or self._draft.find(Binding, BY_REPLACED, volume.id))
 
     def _volume_of(self, directory: ReportedVolume) -> Volume:
         """Return the record of a directory. Files that are not those of a known volume get one."""

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from cli.spec.apply_options import update_spec
 from covey.backups.destination import read_destination
 from covey.backups.saved_paths import choose_for_path
+from covey.backups.selection import ChosenBackup
 from covey.client.volumes import NodeVolume
 from covey.errors import FailedPrecondition, InvalidArgument
 from covey.model.backup_schedules import CLUSTER_DEFAULT, NEVER, VOLUME_DEFAULT
@@ -24,6 +25,7 @@ from covey.wording.backup_coverage import coverage_text
 from manager.backups.coverage import coverage
 from manager.backups.destination import clear_destination, set_destination
 from manager.backups.planner import BackupPlanner, request_backups
+from manager.backups.restore_plan import plan_restore
 from manager.backups.shared_series import as_seen_by, shared_series
 from manager.control.clusters import update_cluster
 from manager.control.files.changes import create_file
@@ -155,6 +157,23 @@ def test_the_anonymous_volumes_of_a_project_are_saved(cluster: NamedCluster) -> 
     assert cluster.night() == [("app", kept), ("app", "named")]
 
 
+def test_the_backup_of_an_anonymous_volume_goes_to_its_successor_at_the_same_path(
+    cluster: NamedCluster,
+) -> None:
+    names = {"/files": kept_volume_name("app", "/files", "1")}
+    cluster.update(
+        id := cluster.deploy("app", "", mount("named")), lambda spec: with_kept_volumes(spec, names)
+    )
+    cluster.run(10)
+    new, old = (
+        names["/files"].replace("{{.Task.Slot}}", "1").replace("{{.Service.ID}}", e) for e in (id, "x" * 25)
+    )
+    series = SeriesEntry("earlier", BackupSource("app", "1", volume=old))
+    chosen = ChosenBackup(series, Backup("0123abcd", path="/files"))
+    plan = plan_restore(cluster.tables, [chosen], "", "", force=True, stops=True)
+    assert [each.name for each in plan.volumes] == [new]
+
+
 def test_the_default_leaves_out_what_says_none_is_separate_or_ends_with_its_task(
     cluster: NamedCluster,
 ) -> None:
@@ -208,6 +227,8 @@ def test_each_service_of_a_volume_finds_its_files_below_its_own_mount_point(clus
         (chosen,) = choose_for_path(as_seen_by(cluster.tables, name, listed), name, b"/media/a", above=False)
         assert chosen.series.name == known.id
     assert [shared_series(cluster.tables, each) for each in ("web", "worker.2", known.id)] == [{}] * 3
+    cluster.write(lambda draft: draft.put(replace(known, has_ended=True)))
+    assert shared_series(cluster.tables, "worker") == {known.id: ("1", "/media")}
 
 
 def test_a_backup_by_hand_says_why_nothing_can_be_saved(cluster: NamedCluster) -> None:

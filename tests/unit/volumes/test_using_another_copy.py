@@ -299,6 +299,19 @@ def test_a_host_that_has_joined_again_keeps_the_volume_if_it_has_all_of_it(home:
     assert (cluster.binding().volume_id == volume.id) == (home != "up" and not is_older)
 
 
+def test_a_host_that_has_joined_again_also_brings_the_volume_that_is_still_empty() -> None:
+    cluster = MovingCluster()
+    cluster.writes = lambda _task, mount: mount.source == "data"
+    id = cluster.deploy_on_c("db", "", mount("data"), mount("wal"))
+    disk = dict(cluster.disks["c"])
+    cluster.remove_node("c")
+    cluster.disks["a"].update(disk)
+    cluster.run(2)
+    cluster.use("a")
+    cluster.run(6)
+    assert cluster.where(id) == ["a"]
+
+
 @pytest.mark.parametrize("chosen", ["a", "b"])
 def test_a_choice_ends_the_doubt_after_a_restore_and_retires_the_rivals(chosen: str) -> None:
     cluster = MovingCluster()
