@@ -157,10 +157,10 @@ class _Chooser:
         return found if found is not None and (found.is_written or self._is_named(found)) else None
 
     def _is_named(self, volume: Volume) -> bool:
-        """Tell whether a binding means or misses a directory. A lost volume may only be presumed to have had writes."""
+        """Tell whether a binding means or misses a directory, perhaps as that of a host which has joined again."""
         origin = self._draft.get(Volume, volume.origin)
-        if origin is not None and self._bindings(origin) and self._is_same(origin, volume):
-            return True
+        if origin and origin.home_name == volume.home_name and self._is_same(origin, volume):
+            volume = origin if self._bindings(origin) else volume
         return bool(self._bindings(volume) or self._draft.find(Binding, BY_REPLACED, volume.id))
 
     def _volume_of(self, directory: ReportedVolume) -> Volume:

@@ -25,16 +25,18 @@ class Refusals:
     def __init__(self, world: "FilesWorld") -> None:
         self.world = world
         self._asked: dict[str, ServiceSpec] = {}  # by name, also of removed services
+        self._earlier: dict[str, ServiceSpec | None] = {}  # what was asked before that
         self._harms: list[tuple[str, str]] = []  # service, and what its change does
         self._are_ordinary: list[bool] = []
         self._with_other_image: set[str] = set()
         self._left: set[tuple[str, Data, Rows]] = set()  # by which service, and after which writes
 
     def on_change(
-        self, spec: ServiceSpec, *, is_new: bool, is_rollback: bool, stable: ServiceSpec | None
+        self, spec: ServiceSpec, *, is_new: bool, undoes_failure: bool, stable: ServiceSpec | None
     ) -> None:
         """If the change begins a trial, the tasks beside its canaries get the spec `stable`."""
-        targets = {each.target for each in spec.task.container.mounts}
+        earlier, self._earlier[spec.name] = self._earlier.get(spec.name), self._asked.get(spec.name)
+        targets = {mount.target for each in (spec, earlier or spec) for mount in each.task.container.mounts}
         before, self._asked[spec.name] = self._asked.get(spec.name), spec
         keeps_mounts = stable is None or stable.task.container.mounts == spec.task.container.mounts
         is_same = before is not None and _placed(before) == _placed(spec)
@@ -44,9 +46,10 @@ class Refusals:
         for mount in before.task.container.mounts if before else ():
             if is_new and self.world.is_on_server(mount.source):
                 continue  # by ADR 79, only its bindings outlive a service, and a file server's volume has none
+            if undoes_failure and mount.target not in targets:
+                continue  # the update that is rolled back has added this mount
             for data in self._written(before, mount):
-                is_undone = is_rollback and mount.target not in targets
-                if (is_new or is_undone) and (spec.name, data, data.writes) in self._left:
+                if is_new and (spec.name, data, data.writes) in self._left:
                     continue  # it was told so once, and has not written since
                 self._harms += ((spec.name, each) for each in self._find_harms(before, spec, mount, data))
 

@@ -13,7 +13,7 @@ from covey import errors, limits
 from covey.model.objects import Cluster, Node, Service, Task
 from covey.model.risks import Risk
 from covey.model.specs import FOREVER_NS, DataWait, Mount, ServiceSpec
-from covey.model.states import NodeState, TaskState
+from covey.model.states import NodeState, TaskState, UpdateState
 from covey.model.volumes import volume_name
 from covey.wire.method import Method
 from manager.store.draft import Draft
@@ -198,8 +198,9 @@ class FilesWorld(OperatorWorld):
                 trial = after.trial if before and not before.trial else None
                 stable = trial and self.history.revisions[trial.stable_revision_id].spec
                 is_rollback = bool(self.history.revisions[after.revision_id].restores)
+                undoes = is_rollback and before.update_status.state is not UpdateState.COMPLETED
                 self.refusals.on_change(
-                    self._spec_of(after), is_new=before is None, is_rollback=is_rollback, stable=stable
+                    self._spec_of(after), is_new=before is None, undoes_failure=undoes, stable=stable
                 )
                 self.ledger.on_change(self._spec_of(after))
             elif isinstance(before, Node) and after is None and not self._has_joined_again(before.id):

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from covey.errors import FailedPrecondition, InvalidArgument, NotFound
 from covey.model.assignments import ReportedVolume, VolumeReport
-from covey.model.objects import Service, VolumeMark
+from covey.model.objects import Node, Service, VolumeMark
 from covey.model.specs import Mount
 from covey.model.states import Availability, MountKind, NodeState, TaskState, VolumeFault, VolumeState
 from covey.model.volume_marks import mark_of
@@ -305,6 +305,10 @@ def test_a_host_that_has_joined_again_also_brings_the_volume_that_is_still_empty
     id = cluster.deploy_on_c("db", "", mount("data"), mount("wal"))
     disk = dict(cluster.disks["c"])
     cluster.remove_node("c")
+    again = cluster.tables.get(Node, "a")
+    cluster.write(
+        lambda draft: draft.put(replace(again, description=replace(again.description, hostname="c")))
+    )
     cluster.disks["a"].update(disk)
     cluster.run(2)
     cluster.use("a")
