@@ -23,7 +23,7 @@ esac
 
 # The version that Covey is developed on, or else the system's: a fresh Debian has no other.
 python=
-for candidate in "python$(<.python-version)" /usr/bin/python3 python3 python3.14 python3.13 python3.12 python3.11; do
+for candidate in "python$(<.python-version)" /usr/bin/python3 python3 python3.15 python3.13 python3.12 python3.11; do
     if "$candidate" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
         python=$candidate
         break

@@ -280,8 +280,9 @@ def test_supported_pythons_are_the_same_everywhere() -> None:
     assert settings["tool"]["basedpyright"]["pythonVersion"] == oldest
     assert f"Python {oldest} to {newest}" in (ROOT / "docs/how-to/deploy-on-hosts.md").read_text()
     setup = (ROOT / "deploy/setup.sh").read_text()
-    assert (ROOT / ".python-version").read_text() == f"{newest}\n", "setup.sh tries that first"
-    assert not [version for version in versions[:-1] if f" python{version}" not in setup]
+    pinned = (ROOT / ".python-version").read_text().strip()  # setup.sh tries that first
+    assert pinned in versions
+    assert not [version for version in versions if version != pinned and f" python{version}" not in setup]
 
 
 def test_changelog_keeps_its_shape() -> None:
