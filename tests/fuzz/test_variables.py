@@ -29,6 +29,7 @@ SEEDS = (
     b"# comment\nexport V = 1 # more\nA\nW: two words\r\nno variable\n\nX=$V$W\n",
     b"V='one\n\\'two' # c\nW=\"a\\n\\$A\\0101\\\" ${V}\"\nX=\xe2\x80\x9cq\xe2\x80\x9d\n",
     b'V="a" b c\n',
+    b"V=TOKEN=$B;x://a:$B@b",
 )
 WORDS = tuple(b"${ } :- :+ :? $$ export \\0 \\\\ $A $V $TEXT \xc2\x85 \xe2\x80\xa8".split(b" "))
 TARGET = Target(parse, (InvalidArgument,), lambda: SEEDS, WORDS)

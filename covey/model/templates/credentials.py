@@ -30,11 +30,11 @@ _PROPERTY = re.compile(
 _SOURCE = re.compile(r"(endpoint|host|domain|provider|backend|region|store|storage)s?")
 """These say where keys or tokens come from: `SECRETS_BACKEND`. After a password they say whose it is."""
 _LOGINS = re.compile(r"auth[._-]?users$", re.IGNORECASE)
-_IN_URL = re.compile(r"://[^\s:/@]*:(\S+)@")
+_IN_URL = re.compile(r"://[^:/@]*:(.+)")
 _BEARER = re.compile(r"\bBearer ([^\s'\"$]+)")
-_BY_NAME = re.compile(
-    r"""(?<![\w.-])(?=(?:([\w.-]++)(?:=|: )|(-[\w.-]++) (?!-))(?!["']?\$[A-Za-z_({])('[^']+'|"[^"]+"|[^\s'"]+))"""
-)
+_NAME = re.compile(r"(?<![\w.-])(?:([\w.-]++)(?:=|: )|(-[\w.-]++) (?!-))")
+_VALUE = re.compile(r"""(?!["']?\$[A-Za-z_({])(?:'[^']+'|"[^"]+"|[^\s'"]+)""")
+_INNER_CHARS_MAX = 1000  # of a value within another one; else each of many names in a word reads all the rest
 
 
 def names_credential(name: str) -> bool:
@@ -55,12 +55,15 @@ def names_credential(name: str) -> bool:
 
 def passwords_in_urls(text: str) -> Iterator[str]:
     """Yield the passwords of the URLs in a text. Each reaches to the last `@` of its word."""
-    return (found[1] for found in _IN_URL.finditer(text))
+    return (found[1] for word in text.split() if (found := _IN_URL.search(word.rpartition("@")[0])))
 
 
 def credentials_in(text: str) -> Iterator[str]:
     """Yield what stands in the place of a credential: in a URL, or after `Bearer`, `--password` or `TOKEN=`."""
     yield from passwords_in_urls(text)
     yield from (found[1] for found in _BEARER.finditer(text))
-    named = (found for found in _BY_NAME.finditer(text) if names_credential(found[1] or found[2]))
-    yield from (found[3].strip("'\"") for found in named)
+    covered = 0
+    for start in (found.end() for found in _NAME.finditer(text) if names_credential(found[1] or found[2])):
+        if value := _VALUE.match(text, start, start + _INNER_CHARS_MAX if start < covered else len(text)):
+            covered = max(covered, value.end())
+            yield value[0].strip("'\"")

@@ -4,6 +4,7 @@ import pytest
 
 from covey.model.difference import FieldChange
 from covey.model.specs import ContainerSpec, ServiceSpec, TaskSpec
+from covey.model.templates.credentials import credentials_in
 from covey.wording.hidden_values import HiddenValues, without_values
 
 ENV = (
@@ -104,3 +105,10 @@ def test_without_the_files_free_texts_are_hidden_as_a_whole() -> None:
 def test_a_message_loses_only_credentials() -> None:
     said = HiddenValues([SPEC]).in_message("task shop.1 failed (wrong: sesame; redis://:other@db)")
     assert said == "task shop.1 failed (wrong: (hidden); redis://:(hidden)@db)"
+
+
+def test_a_long_credential_is_found_whole_and_those_within_it_are_not_read_to_its_end() -> None:
+    text = "TOKEN=" * 10_000
+    first, *inner = credentials_in(text)
+    assert first == text.removeprefix("TOKEN=")
+    assert max(map(len, inner)) == 1000
