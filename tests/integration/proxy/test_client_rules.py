@@ -50,6 +50,16 @@ def traffic(bed: ProxyBed) -> RouteTraffic:
     return next(each for each in bed.proxy.read_traffic() if (each.host, each.path) == ("plain.test", ""))
 
 
+def until_counted(bed: ProxyBed, **figures: int) -> RouteTraffic:
+    """HAProxy counts an answer only after it has sent it."""
+
+    def find() -> RouteTraffic | None:
+        now = traffic(bed)
+        return now if all(getattr(now, name) == each for name, each in figures.items()) else None
+
+    return wait_until(f"the counters {figures}", find, details=lambda: str(traffic(bed)))
+
+
 def logged(bed: ProxyBed, asked: ReadRouteLog) -> RouteLog:
     async def read() -> RouteLog:
         return [each async for each in bed.proxy.read_log(asked)].pop()
@@ -131,13 +141,7 @@ def test_maintenance_shows_its_page_to_all_but_named_clients_and_counts_no_error
     assert (get(bed, "192.0.2.9").task, get(bed, "198.51.100.7", "/blog").task) == ("1", "2")
     assert bed.client.get("http://shop.test/.well-known/acme-challenge/" + "t" * 43).status == 200
     assert bed.client.get("http://node/covey-health").status == 200
-    counted = traffic(bed)
-    assert (counted.requests, counted.server_errors, counted.refused, counted.in_maintenance) == (
-        1,
-        0,
-        2,
-        True,
-    )
+    until_counted(bed, requests=1, server_errors=0, refused=2, in_maintenance=True)
     assert logged(bed, ReadRouteLog(tail=99)).requests[0].cause == "the service is in maintenance"
     assert not logged(bed, ReadRouteLog(tail=9, errors=True)).requests
 
@@ -164,7 +168,7 @@ def test_a_route_without_a_task_answers_with_a_page(bed: ProxyBed) -> None:
         True,
         "10",
     )
-    assert (traffic(bed).server_errors, traffic(bed).refused) == (2, 0)
+    until_counted(bed, server_errors=2, refused=0)
 
 
 def test_a_login_stays_in_force_beside_these_rules(bed: ProxyBed) -> None:
@@ -172,7 +176,7 @@ def test_a_login_stays_in_force_beside_these_rules(bed: ProxyBed) -> None:
     bed.apply(table(route_rate_limit=("2/h",), route_login=f"{UNKNOWN_LOGIN}staff"))
     send_logins(bed, staff="ada:secret")
     assert [bed.client.get(SITE).status for _ in range(3)] == [401, 401, 429]
-    assert (traffic(bed).requests, traffic(bed).refused) == (0, 3)
+    until_counted(bed, requests=0, refused=3)
 
 
 def test_changes_of_the_rules_lose_no_request_and_admit_no_denied_client(bed: ProxyBed) -> None:
@@ -202,20 +206,18 @@ def test_changes_of_the_rules_lose_no_request_and_admit_no_denied_client(bed: Pr
             done.set()
     admitted, refused = (each.result() for each in visits)
     assert (set(admitted), set(refused), bed.pid) == ({200}, {403}, pid)
-    counted = traffic(bed)
-    assert (counted.answers, counted.refused) == (admitted[200], refused[403])
+    until_counted(bed, answers=admitted[200], refused=refused[403])
 
 
 def test_the_times_of_answers_are_summed_up_and_the_log_can_begin_at_a_time(bed: ProxyBed) -> None:
     bed.start_tasks(1)
     bed.apply(table())
     bed.client.get(f"{SITE}/first")
-    before = traffic(bed)
+    before = until_counted(bed, answers=1)
     began_ns = time.time_ns()
     assert bed.client.get(f"{SITE}/?ms=300").status == 200
     took_ms = (time.time_ns() - began_ns) / 1e6
-    after = traffic(bed)
-    assert after.answers - before.answers == 1
+    after = until_counted(bed, answers=2)
     assert 290 <= after.answers_ms - before.answers_ms <= took_ms + 10
     since = ReadRouteLog(tail=9, since_ns=began_ns + 200_000_000)
     log = wait_until("the line", lambda: (found := logged(bed, since)).requests and found)

@@ -72,6 +72,9 @@ def test_requests_go_by_host_and_path_and_nowhere_else(bed: ProxyBed) -> None:
         308
     }
 
+    wait_until(
+        "the error to be counted", lambda: any(each.server_errors for each in bed.proxy.read_traffic())
+    )
     traffic = {each.host + each.path: each for each in bed.proxy.read_traffic()}
     assert (traffic["shop.test/api"].requests, traffic["shop.test/api"].server_errors) == (4, 0)
     errors = list(route_families(list(traffic.values())))[1]
