@@ -57,10 +57,7 @@ def check_plan(transaction: Transaction, tables: Tables) -> None:
     state = PlannedState(tables, transaction, {})
     for before, after in _rebound(transaction, tables, "a plan"):
         old, new = tables.get(Volume, before.volume_id), state.get(Volume, after.volume_id)
-        if is_folder(new.name) and any(
-            e.desired_state.wants_up and (new.id in e.volume_ids if e.volume_ids else e.node_id == new.home)
-            for e in tables.all(Task)
-        ):
+        if is_folder(new.name) and any(_runs_with(tables, each, new) for each in tables.all(Task)):
             continue
         if (old.is_written and not _is_released(tables, before)) or (
             new.is_written and not is_folder(new.name)
@@ -73,6 +70,14 @@ def check_plan(transaction: Transaction, tables: Tables) -> None:
                     raise InvariantViolation(
                         f"(3) task {task.id} is assigned to {task.node_id} with {volume}"
                     )
+
+
+def _runs_with(tables: Tables, task: Task, folder: Volume) -> bool:
+    """A task that has started with nothing bound has no ids, and has the folders of its node that it mounts."""
+    if not task.desired_state.wants_up or task.volume_ids or task.node_id != folder.home:
+        return task.desired_state.wants_up and folder.id in task.volume_ids
+    mounts = tables.get(Revision, task.revision_id).spec.task.container.mounts
+    return any(each.source == folder.name for each in mounts)
 
 
 def _is_released(tables: Tables, binding: Binding) -> bool:
