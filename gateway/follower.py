@@ -18,7 +18,7 @@ from covey.client.retry import retry_unavailable
 from covey.client.views import ClusterStatus
 from covey.errors import CoveyError, FailedPrecondition, Unavailable
 from covey.io.unix_socket import is_served
-from covey.io.waiting import Broadcast, cancel_and_wait, within
+from covey.io.waiting import Broadcast, cancel_and_wait, result_of, within
 from covey.model.objects import ClusterVersion, StoredFile
 from covey.model.states import FileKind
 from covey.v1.control_pb2 import GetClusterRequest
@@ -104,7 +104,7 @@ class Follower:
         if self._next is None:
             self._next = asyncio.create_task(self._confirm(self._asking))
             self._next.add_done_callback(lambda done: done.cancelled() or done.exception())
-        status = await asyncio.shield(self._next)
+        status = await result_of(self._next)
         return self._model.tables, status
 
     async def unless_silent(self, change: Awaitable[T]) -> T:

@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 from covey.errors import Bug, CoveyError
 from covey.metrics.family import MetricFamily, counter
 
-from .waiting import outlast
+from .waiting import outlast, result_of
 
 T = TypeVar("T")
 
@@ -93,7 +93,7 @@ async def unless_failed(helpers: Sequence["asyncio.Future[Any]"], step: Awaitabl
 async def shielded(what: str, task: "asyncio.Future[T]") -> T:
     """Wait for a task that goes on if the caller disconnects. An unexpected error is then reported, not lost."""
     try:
-        return await asyncio.shield(task)
+        return await result_of(task)
     except asyncio.CancelledError:
         detach(what, task)
         raise

@@ -6,7 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 from types import TracebackType
 from typing import Self, TypeVar
 
-from .waiting import outlast
+from .call_errors import shielded
+from .waiting import outlast, result_of
 
 R = TypeVar("R")
 
@@ -19,7 +20,7 @@ async def run_to_end(function: Callable[[], R], on_cancel: Callable[[], None] = 
     """
     running = asyncio.ensure_future(asyncio.to_thread(function))
     try:
-        return await asyncio.shield(running)
+        return await shielded("the work of a thread", running)
     except asyncio.CancelledError:
         on_cancel()
         await outlast(running)
@@ -45,7 +46,7 @@ class OwnThread:
     ) -> None:
         closing = self._executor.submit(self._close)
         self._executor.shutdown(wait=False)
-        await asyncio.shield(asyncio.wrap_future(closing))
+        await result_of(asyncio.wrap_future(closing))
 
     async def run(self, function: Callable[[], R]) -> R:
         """Run a function in the thread, and return its result."""

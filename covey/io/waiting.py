@@ -140,6 +140,16 @@ async def all_of(work: Sequence[Awaitable[T]]) -> list[T]:
         await cancel_and_wait(*tasks)
 
 
+async def result_of(task: asyncio.Future[T]) -> T:
+    """Wait for the result of a task that goes on if the caller is cancelled.
+
+    In Python 3.14, `asyncio.shield` then logs an error of the task with its traceback, even if others handle it.
+    """
+    if not task.done():
+        await asyncio.wait([task])
+    return task.result()
+
+
 async def outlast(task: asyncio.Future[Any]) -> None:
     """Wait for the end of a task through all further cancellations. Only for a caller that raises its own afterwards."""
     while not task.done():

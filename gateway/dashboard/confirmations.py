@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Callable, Coroutine, Hashable
 from typing import Any, Generic, TypeVar
 
-from covey.io.waiting import cancel_and_wait
+from covey.io.waiting import cancel_and_wait, result_of
 
 _KEPT_MAX = 100
 
@@ -29,7 +29,7 @@ class Confirmations(Generic[Answer]):
             for old in [key for key, each in self._actions.items() if each.done()][:-_KEPT_MAX]:
                 del self._actions[old]
             action = self._actions[form] = asyncio.create_task(act())
-        return await asyncio.shield(action)
+        return await result_of(action)
 
     async def stop(self) -> None:
         """Stop waiting for the managers' answers."""

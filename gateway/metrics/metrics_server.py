@@ -14,6 +14,7 @@ from aiohttp import web
 from covey import limits
 from covey.errors import Corrupt
 from covey.io import call_errors
+from covey.io.waiting import result_of
 from covey.metrics.page_server import END
 from covey.model.address import parse_listen_address
 from covey.model.nodes import node_config
@@ -141,7 +142,7 @@ class MetricsServer:
         if self._scraping is None:
             self._scraping = asyncio.create_task(self._ask_all())
             self._scraping.add_done_callback(self._scraped)
-        return await asyncio.shield(self._scraping)
+        return await result_of(self._scraping)
 
     def _scraped(self, _: asyncio.Task[bytes]) -> None:
         self._scraping = None

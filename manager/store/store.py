@@ -13,7 +13,7 @@ from typing import TypeVar
 
 from covey import errors, limits
 from covey.io.own_thread import run_to_end
-from covey.io.waiting import Broadcast
+from covey.io.waiting import Broadcast, result_of
 from covey.model.objects import Object, Task
 from covey.model.stored_objects import StoredObjects
 
@@ -188,7 +188,7 @@ class Store:
 
     async def stopped(self) -> None:
         """Wait until the store has stopped; raises the reason if it failed. The manager stops then, too."""
-        await asyncio.shield(self._stopped)
+        await result_of(self._stopped)
 
     # --- reading ---
 

@@ -32,6 +32,7 @@ from agent.runtime.runtime import (
 from agent.volumes.node_volumes import volume_names
 from covey import limits
 from covey.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from covey.io.waiting import result_of
 from covey.model.diagnosis.audit import Finding
 from tests.fakes.fake_volumes import EmptyTrash, FakeVolume, FakeVolumes
 
@@ -165,7 +166,7 @@ class FakeCommand:
         ended = asyncio.create_task(self._container.ended.wait())
         ended.add_done_callback(lambda _: self._end(128 + SIGKILL))
         try:
-            return ExecResult(await asyncio.shield(self._code))
+            return ExecResult(await result_of(self._code))
         finally:
             ended.cancel()
 

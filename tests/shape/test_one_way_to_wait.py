@@ -16,7 +16,7 @@ EXCEPTIONS = {
 }
 
 WORTH_PARSING = re.compile(
-    r"sleep\(|Cancelled|suppress\(|Event\(|watch_changes|wait_for|exceptions=|\* 2\b|\b2 ?\*|<<|\*="
+    r"sleep\(|Cancelled|suppress\(|Event\(|watch_changes|wait_for|shield|exceptions=|\* 2\b|\b2 ?\*|<<|\*="
 )
 TIME = r"(?<![\w.])[\w.]*(?:_ms|_s|pause|delay|backoff)\b"
 DOUBLES = re.compile(rf"({TIME}) = (min\()?(2 \* \1|\1 \* 2)\b|{TIME} (\*= 2|<<= 1)\b")
@@ -58,6 +58,8 @@ def own_ways(module: ast.Module) -> Iterator[str]:
         yield "cancel_and_wait"
     if re.search(r"(asyncio\.|from asyncio import .*)wait_for\b", text):
         yield "asyncio.timeout"
+    if re.search(r"(asyncio\.|from asyncio import .*)shield\b", text):
+        yield "result_of"
     if REPLACED.search(text):
         yield "Broadcast"
     if DOUBLES.search(text) or (("<<" in text or "2 **" in text) and GROWS.search(text)):
@@ -93,6 +95,7 @@ def own_ways(module: ast.Module) -> Iterator[str]:
         ),
         ("task.cancel()\nwith suppress(asyncio.CancelledError):\n await task", ["cancel_and_wait"]),
         ("piece = await asyncio.wait_for(read(), 1)", ["asyncio.timeout"]),
+        ("image = await asyncio.shield(pull)", ["result_of"]),
         ("failures = await asyncio.gather(*stops, return_exceptions=True)", []),
         ("self.changed.set()\nself.changed = asyncio.Event()", ["Broadcast"]),
         ("old, self.changed = self.changed, asyncio.Event()", ["Broadcast"]),

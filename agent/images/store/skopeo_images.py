@@ -43,7 +43,7 @@ from covey.io.files import free_bytes
 from covey.io.own_thread import run_to_end
 from covey.io.process import ProcessResult, ProcessTimeout, require_program, run
 from covey.io.reserved_room import keep_ballast
-from covey.io.waiting import cancel_and_wait
+from covey.io.waiting import cancel_and_wait, result_of
 from covey.model.images.reference import Reference, parse
 from covey.model.images.registries import DEFAULTS, RegistrySettings
 from covey.model.quantity import data_size
@@ -171,8 +171,7 @@ class SkopeoImages:
             pull = asyncio.create_task(work(), name=demand.mark)
             self._pulling[name] = pull
             pull.add_done_callback(lambda done: self._pull_ended(name, done))
-        # Shielded: if one caller is cancelled, the others still get the image.
-        return await asyncio.shield(pull)
+        return await result_of(pull)  # if one caller is cancelled, the others still get the image
 
     def _pull_ended(self, name: str, pull: "asyncio.Task[LocalImage]") -> None:
         self._pulling.pop(name, None)

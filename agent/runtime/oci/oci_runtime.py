@@ -39,9 +39,10 @@ from agent.volumes.volume_records import VolumeRecords
 from agent.volumes.volumes import Volumes
 from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotFound, Unavailable
+from covey.io.call_errors import shielded
 from covey.io.cleanup import clean_up, logged_cleanup
 from covey.io.syscalls import pidfd_send_signal
-from covey.io.waiting import cancel_and_wait, outlast
+from covey.io.waiting import cancel_and_wait, outlast, result_of
 from covey.model.specs import Resources
 from covey.trash.folders import TRASH
 
@@ -205,7 +206,7 @@ class OciRuntime:
         """See `Runtime.create`. Takes about 50 ms, most of it the runtime's own."""
         making = self._run_to_completion(self._create(container, self._bundle(container.id)))
         try:
-            return await asyncio.shield(making)
+            return await result_of(making)
         except asyncio.CancelledError:
             # A thread or an OCI runtime that is under way cannot be cancelled: let it finish, then undo it.
             await outlast(making)
@@ -258,7 +259,7 @@ class OciRuntime:
 
     async def start(self, container_id: str) -> int:
         """See `Runtime.start`. runc 1.3.0 to 1.3.4 and 1.4.0 can lose a container before its start."""
-        return await asyncio.shield(self._run_to_completion(self._start(container_id)))
+        return await shielded("the start of a container", self._run_to_completion(self._start(container_id)))
 
     async def _start(self, container_id: str) -> int:
         for _ in range(_START_TRIES):
@@ -334,7 +335,7 @@ class OciRuntime:
         """See `Runtime.wait`."""
         handle = self._get(container_id)
         assert handle.exit is not None, "every known container is watched"
-        return await asyncio.shield(handle.exit)
+        return await result_of(handle.exit)
 
     async def outlives_monitor(self, container_id: str) -> bool:
         """See `Runtime.outlives_monitor`."""
@@ -413,7 +414,7 @@ class OciRuntime:
         """See `Runtime.remove`. It works from any state that a crash may leave."""
         if handle := self._handles.get(container_id):
             handle.unstarted = None  # a start that is under way must not create it again
-        await asyncio.shield(self._run_to_completion(self._remove(container_id)))
+        await result_of(self._run_to_completion(self._remove(container_id)))
 
     async def _remove(self, container_id: str) -> None:
         bundle = self._bundle(container_id)
@@ -581,14 +582,14 @@ class OciRuntime:
     async def _remove_unknown(self, id: str, is_known: Callable[[str], bool]) -> None:
         async with self._slots:
             if id not in self._handles and not is_known(id):  # it may have been created meanwhile
-                await asyncio.shield(self._run_to_completion(self._traces.remove(self._bundle(id))))
+                await result_of(self._run_to_completion(self._traces.remove(self._bundle(id))))
 
     async def _unmount_ended(self, id: str) -> None:
         handle = self._handles.get(id)
         # Checked again: there may be a new container with this id meanwhile.
         if handle is not None and handle.rootfs is Rootfs.UNMOUNTED:
             handle.unmounting = self._run_to_completion(self._unmount(handle))
-            await asyncio.shield(handle.unmounting)
+            await result_of(handle.unmounting)
 
     async def _remove_cgroups(self, paths: frozenset[str], is_known: Callable[[str], bool]) -> None:
         # Looked for again: a container may have been created in one of them meanwhile.

@@ -23,6 +23,7 @@ from covey import limits
 from covey.errors import Corrupt, FailedPrecondition, Unavailable
 from covey.io.reserved_room import ReservedRoom
 from covey.io.sqlite_wal import lost_frame
+from covey.io.waiting import result_of
 from covey.model.assignments import AssignmentSet
 from covey.model.networks.tables import NetworkTable, NetworkTableDelta
 from covey.model.objects import ClusterVersion
@@ -219,7 +220,7 @@ class Database:
         batch, ticket, self._dirty = self._dirty, self._last_ticket, {}
         try:
             loop = asyncio.get_running_loop()
-            await asyncio.shield(loop.run_in_executor(self._thread, self._write, batch))
+            await result_of(loop.run_in_executor(self._thread, self._write, batch))
         except sqlite3.Error as error:
             self._dirty = {**batch, **self._dirty}
             refusal = self._write_error(error)

@@ -13,6 +13,7 @@ from threading import Thread
 from covey import limits
 from covey.errors import Unavailable
 from covey.io.host_mounts import HostMounts
+from covey.io.waiting import result_of
 from covey.model.specs import Mount
 from covey.model.states import MountKind
 from covey.model.volumes import bound_directory
@@ -44,7 +45,7 @@ class BindSources:
             if mount.kind is MountKind.BIND:
                 try:
                     async with asyncio.timeout(limits.volume_mount_timeout_s):
-                        await asyncio.shield(self._looks.get(mount.source) or self._look_at(mount.source))
+                        await result_of(self._looks.get(mount.source) or self._look_at(mount.source))
                 except TimeoutError:
                     raise Unavailable(
                         f"bind source {mount.source} of {mount.target} has not answered within "

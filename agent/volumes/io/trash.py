@@ -33,7 +33,7 @@ from covey import limits
 from covey.errors import CoveyError, FailedPrecondition, NotFound, ResourceExhausted, Unavailable
 from covey.io.cleanup import clean_up
 from covey.io.logs import RepeatFilter
-from covey.io.waiting import aligned_s, cancel_and_wait
+from covey.io.waiting import aligned_s, cancel_and_wait, result_of
 from covey.model.assignments import TrashReport
 from covey.model.quantity import data_size
 from covey.trash.entries import OLD_COPY_CAUSE, UNSENT_CAUSE, TrashedFiles, TrashKind, TrashNote
@@ -315,7 +315,7 @@ class Trash:
                 )
             self._refuse_held(entry)
             deletion = await self.delete(entry, "requested by a user")
-        if deletion is not None and (problem := await asyncio.shield(deletion)):
+        if deletion is not None and (problem := await result_of(deletion)):
             raise Unavailable(f"{problem}; delete it on the node")
         return deletion is not None
 

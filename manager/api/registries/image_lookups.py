@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from covey.images.registry import PlatformsByDigest, ResolvedImage
-from covey.io.waiting import within
+from covey.io.waiting import result_of, within
 from covey.model.images.reference import Reference
 from covey.model.specs import RegistryAuth
 
@@ -82,7 +82,7 @@ class ImageLookups:
             lookup.task = asyncio.create_task(self._look_up(key, lookup), name="image lookup")
             lookup.task.add_done_callback(partial(self._forget, key, lookup))
         lookup.join()
-        return await asyncio.shield(lookup.task)  # whoever gives up does not end it for the others
+        return await result_of(lookup.task)  # whoever gives up does not end it for the others
 
     async def _look_up(self, key: _Key, lookup: _Lookup) -> ResolvedImage:
         if (before := self._running.get(key)) is not None:

@@ -1,6 +1,8 @@
 """Errors of a call's helper tasks, and of work whose caller has gone, are not lost."""
 
 import asyncio
+import gc
+import threading
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -8,6 +10,8 @@ import pytest
 
 from covey.errors import NotFound
 from covey.io import call_errors
+from covey.io.own_thread import run_to_end
+from covey.io.waiting import within
 from covey.metrics.page_server import serving_metrics
 from tests.support.faults.injected_bug import bug, counted
 
@@ -72,3 +76,18 @@ def test_a_bug_in_a_scrape_fails_only_that_scrape() -> None:
 
     with TemporaryDirectory() as folder:
         asyncio.run(main(Path(folder) / "metrics.sock"))
+
+
+@pytest.mark.parametrize(("error", "logged"), [(ZeroDivisionError, 1), (BrokenPipeError, 0)])
+def test_only_a_bug_of_a_thread_is_logged_after_its_caller_was_cancelled(
+    error: type[Exception], logged: int, caplog: pytest.LogCaptureFixture
+) -> None:
+    cancelled = threading.Event()
+
+    def work() -> None:
+        assert cancelled.wait(30)
+        raise error
+
+    assert not asyncio.run(within(0.001, run_to_end(work, cancelled.set)))
+    gc.collect()  # only then does asyncio complain of an error that nobody has asked for
+    assert len(caplog.records) == logged

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from covey.errors import NotFound
-from covey.io.waiting import Broadcast, Poll, cancel_and_wait, outlast, poll_until, within
+from covey.io.waiting import Broadcast, Poll, cancel_and_wait, outlast, poll_until, result_of, within
 from covey.statemachine.backoff import Backoff, doubled
 
 LONG_S = 30
@@ -144,6 +144,21 @@ def test_polling_ends_when_the_state_holds_or_a_check_hangs() -> None:
         assert not await poll_until(lambda: asyncio.sleep(LONG_S, True), 0.001, 0.001)
 
     asyncio.run(main())
+
+
+def test_an_error_that_another_caller_gets_is_not_logged_for_one_that_gave_up(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    async def main() -> None:
+        work = asyncio.get_running_loop().create_future()
+        patient = asyncio.create_task(result_of(work))
+        assert not await within(0.001, result_of(work))
+        work.set_exception(NotFound("gone"))
+        with pytest.raises(NotFound):
+            await patient
+
+    asyncio.run(main())
+    assert not caplog.text
 
 
 def test_a_task_is_outlasted_through_cancellations() -> None:

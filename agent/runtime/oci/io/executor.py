@@ -40,7 +40,7 @@ from agent.runtime.oci.secret_variables import with_values
 from agent.runtime.runtime import Command, CommandNotStarted, DetachedCommand, ExecResult
 from covey import limits
 from covey.errors import InvalidArgument, Unavailable
-from covey.io.waiting import cancel_and_wait
+from covey.io.waiting import cancel_and_wait, result_of
 
 from .command_process import CommandProcess, command_files
 from .command_streams import CommandOutput, CommandStreams
@@ -183,7 +183,7 @@ class Executor:
             raise _cannot_run(bundle, error) from error
         finally:
             if not started:
-                await asyncio.shield(self._run_to_completion(self._clear(attempt)))
+                await result_of(self._run_to_completion(self._clear(attempt)))
             for file in (*command_files(bundle, name), log):
                 file.unlink(missing_ok=True)
         end = asyncio.create_task(self._follow_detached(attempt))
@@ -219,8 +219,7 @@ class Executor:
         except OSError as error:
             raise _cannot_run(bundle, error) from error
         finally:
-            clearing = self._run_to_completion(self._clear(attempt))
-            await asyncio.shield(clearing)
+            await result_of(self._run_to_completion(self._clear(attempt)))
 
     def _name(self, prefix: str) -> str:
         return f"{prefix}{os.getpid()}-{next(self._numbers)}"

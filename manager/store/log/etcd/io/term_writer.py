@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from covey import limits
 from covey.errors import CoveyError, Interrupted, NotLeader, ResourceExhausted, Unavailable
+from covey.io.waiting import result_of
 from covey.statemachine.backoff import Backoff
 
 from .. import layout
@@ -104,7 +105,7 @@ class TermWriter:
         self._waiting_bytes += sum(len(pending.part.data) for pending in parts)
         self._idle.clear()
         self._wakeup.set()
-        await asyncio.shield(calling.outcome)
+        await result_of(calling.outcome)
 
     def end(self, error: CoveyError) -> None:
         """Accept nothing more, and fail what waits."""
