@@ -19,7 +19,7 @@ from covey.model.objects import Network
 from tests.support.networks.kernel_view import link_local, links
 from tests.support.networks.network_bed import Host, run_in
 from tests.support.networks.network_traffic import ask_tcp
-from tests.support.networks.tunnel_bed import PLAIN, SECRET, TunnelBed
+from tests.support.networks.tunnel_bed import PLAIN, SECRET, TunnelBed, meets
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.root
@@ -57,6 +57,11 @@ def on_the_wire(host: Host, act: Callable[[], None]) -> list[bytes]:
     return frames
 
 
+def is_heard(hearing: socket.socket) -> bool:
+    """Wait for what should arrive. The socket's own short timeout is for what should not."""
+    return bool(select.select([hearing], [], [], 30)[0]) and hearing.recv(1000) == SAID
+
+
 def talk(bed: TunnelBed) -> None:
     """Send something from the first task to the second, which receives it."""
     first, second = bed.members
@@ -65,9 +70,8 @@ def talk(bed: TunnelBed) -> None:
         netns.socket_inside(first.task_path("t1"), socket.AF_INET, socket.SOCK_DGRAM) as saying,
     ):
         hearing.bind(("0.0.0.0", 4000))
-        hearing.settimeout(5)
         saying.sendto(SAID, ("10.7.0.2", 4000))
-        assert hearing.recv(1000) == SAID
+        assert is_heard(hearing)
 
 
 def test_packets_of_an_encrypted_network_cannot_be_read() -> None:
@@ -142,7 +146,7 @@ def test_plaintext_for_an_encrypted_network_is_dropped_and_counted(
         run_in(first.path, "nft", "flush", "table", "ip", "covey_underlay")
         send(tunnels, family, forged(SECRET.vni))
         if family is socket.AF_INET6:
-            assert hearing.recv(1000) == SAID, "without the guard it is heard: it is well made"
+            assert is_heard(hearing), "without the guard it is heard: it is well made"
         else:
             with pytest.raises(TimeoutError):
                 hearing.recv(1000)  # the device's socket is of IPv6 alone
@@ -240,7 +244,7 @@ def test_fragmented_plaintext_is_dropped(tunnels: TunnelBed) -> None:
         first.stop()
         run_in(first.path, "nft", "delete", "table", "inet", "covey_tunnels")
         fire(2)
-        assert hearing.recv(1000) == SAID, "without the guard it is heard: it is well made"
+        assert is_heard(hearing), "without the guard it is heard: it is well made"
 
 
 @pytest.fixture
@@ -252,8 +256,12 @@ def sender(tmp_path: Path) -> Iterator[Path]:
 
 
 def behind_a_gateway(host: Host, inside: Path) -> None:
-    """Give a namespace an IPv6 route over its host, with masquerade, as the gateway bridge does."""
-    run_in(host.path, "ip", "link", "add", "way0", "type", "veth", "peer", "name", "way1")
+    """Give a namespace an IPv6 route over its host, with masquerade, as the gateway bridge does.
+
+    It has to be a bridge: once the agent notices that forwarding is on, it routes nothing that comes from other links.
+    """
+    run_in(host.path, "ip", "link", "add", "way0", "type", "bridge")
+    run_in(host.path, "ip", "link", "add", "port0", "up", "master", "way0", "type", "veth", "peer", "way1")
     run_in(host.path, "ip", "link", "set", "way1", "netns", str(inside))
     for path, link, address in ((host.path, "way0", "fd99::1/64"), (inside, "way1", "fd99::2/64")):
         run_in(path, "sysctl", "-q", "-w", f"net.ipv6.conf.{link}.disable_ipv6=0")
@@ -268,7 +276,10 @@ def behind_a_gateway(host: Host, inside: Path) -> None:
 def test_a_task_cannot_send_through_its_nodes_tunnel(tunnels: TunnelBed, sender: Path) -> None:
     """Packets that it sends to another node over the gateway would arrive encrypted, as if from this node."""
     first, second = tunnels.members
+    meets(tunnels)
     behind_a_gateway(second, sender)
+    tunnels.reconcile(second)
+    assert "covey_transit6" in run_in(second.path, "nft", "list", "tables"), "it has noticed the forwarding"
     with (
         netns.socket_inside(first.task_path("t1"), socket.AF_INET, socket.SOCK_DGRAM) as hearing,
         netns.socket_inside(sender, socket.AF_INET6, socket.SOCK_DGRAM) as saying,
@@ -277,9 +288,9 @@ def test_a_task_cannot_send_through_its_nodes_tunnel(tunnels: TunnelBed, sender:
         hearing.settimeout(0.5)
         before = dropped(second)
         saying.sendto(forged(SECRET.vni), (first.tunnel_address, limits.vxlan_port))
+        wait_until("the packet to be dropped", lambda: dropped(second) == before + 1)
         with pytest.raises(TimeoutError):
             hearing.recv(1000)
-        assert dropped(second) == before + 1
         told = second.ask("notes").splitlines()
         assert "dropped 1 packets that tasks sent to tunnel addresses, which only nodes may use" in told
         assert not before or f"{before} plaintext packets" in told[0], "which these are not"
@@ -287,4 +298,4 @@ def test_a_task_cannot_send_through_its_nodes_tunnel(tunnels: TunnelBed, sender:
         second.stop()
         run_in(second.path, "nft", "flush", "chain", "inet", "covey_tunnels", "passing")
         saying.sendto(forged(SECRET.vni), (first.tunnel_address, limits.vxlan_port))
-        assert hearing.recv(1000) == SAID, "without the guard it is heard: it is well made"
+        assert is_heard(hearing), "without the guard it is heard: it is well made"
