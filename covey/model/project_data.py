@@ -29,7 +29,7 @@ FIRST_GENERATION = "1"
 """The value at first. A deploy with it names the volumes that have no names yet, even if that replaces tasks."""
 _OF_IMAGE_LABEL = "covey.image-volume"
 _OF_SLOT = "-{{.Task.Slot}}"
-_NAMED_BY_MANAGERS = re.compile(r".+-[0-9a-f]{6}" + re.escape(_OF_SLOT))
+_NAMED_BY_MANAGERS = re.compile(r".+-[0-9a-f]{6}(-\{\{\.Service\.ID\}\})?" + re.escape(_OF_SLOT))
 
 
 def can_keep_volumes(spec: ServiceSpec) -> bool:
@@ -56,11 +56,8 @@ def kept_volumes(spec: ServiceSpec) -> dict[str, str]:
 
 
 def is_kept(mount: Mount) -> bool:
-    """Tell whether a mount is of an anonymous volume that managers have named."""
-    is_project = maker_of(mount.labels) is StackMaker.COMPOSE
-    return ANONYMOUS_LABEL in mount.labels and (
-        is_project or bool(_NAMED_BY_MANAGERS.fullmatch(mount.source))
-    )
+    """Tell whether a mount is of an anonymous volume that managers have named. A client may have edited the name."""
+    return ANONYMOUS_LABEL in mount.labels and bool(_NAMED_BY_MANAGERS.fullmatch(mount.source))
 
 
 def as_given(mounts: Iterable[Mount]) -> tuple[Mount, ...]:

@@ -7,6 +7,7 @@ from covey.model.objects import MountInspection
 from covey.model.project_data import kept_volume_name, with_kept_volumes
 from covey.model.risks import RiskKind
 from covey.model.specs import Canary
+from covey.model.stacks import NAMESPACE_LABEL, StackMaker, with_maker
 from covey.model.states import Availability
 from manager.control.services.changes import create_service, remove_service
 from manager.control.services.database_volumes import with_database_volumes
@@ -192,6 +193,14 @@ def test_a_database_that_is_created_again_gets_its_anonymous_volume(outer) -> No
     cluster.wait(20)
     assert kinds(cluster, lambda: cluster.create(spec, "second")) == []
     assert [each.volume_ids for each in cluster.running("second")] == [had]
+
+
+def test_an_anonymous_volume_whose_source_a_client_has_edited_is_another_volume() -> None:
+    spec = server("postgres:17", volume("", PG))
+    spec = replace(spec, labels=with_maker({NAMESPACE_LABEL: "shop"}, StackMaker.COMPOSE))
+    spec = with_kept_volumes(spec, {PG: kept_volume_name("db", PG, "1")})
+    (mount,) = spec.task.container.mounts
+    assert updated(started(spec), lambda old: with_mounts(old, replace(mount, source="rows"))) == [OTHER]
 
 
 def test_a_database_with_canaries_is_not_replaced_without_its_files() -> None:

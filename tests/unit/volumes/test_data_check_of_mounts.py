@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from covey.model.project_data import kept_volume_name
 from covey.model.risks import RiskKind
 from covey.model.specs import Mount, ServiceMode
 from covey.model.states import MountKind, ServiceModeKind, TaskState
@@ -199,8 +200,8 @@ def test_a_reader_has_data_too() -> None:
 
 
 def test_new_anonymous_volumes_of_a_project_were_asked_for() -> None:
-    cluster = started(service("", volume("one", labels=ANONYMOUS)))
-    assert updated(cluster, mounting(volume("two", labels=ANONYMOUS))) == []
+    cluster = started(service("", volume(kept_volume_name("db", "/data", "1"), labels=ANONYMOUS)))
+    assert updated(cluster, mounting(volume(kept_volume_name("db", "/data", "2"), labels=ANONYMOUS))) == []
     assert updated(cluster, mounting(volume("named"))) == [OTHER]
 
 
