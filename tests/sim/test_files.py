@@ -30,7 +30,24 @@ def test_each_task_runs_with_its_own_files_or_waits() -> None:
 
 @pytest.mark.parametrize(
     "seed",
-    [1492092, 1492140, 1492373, 1492460, 1493001, 1493173, 1493282, 1493392, 1494001, 1494066, 1494250],
+    [
+        1492092,
+        1492140,
+        1492373,
+        1492460,
+        1493001,
+        1493173,
+        1493282,
+        1493392,
+        1494001,
+        1494066,
+        1494250,
+        1496059,
+        1496584,
+        1496622,
+        1496741,
+        1496818,
+    ],
 )
 def test_a_seed_that_once_failed(seed: int) -> None:
     assert run_seeds(seed, 1, "files") == []

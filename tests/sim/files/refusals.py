@@ -2,6 +2,7 @@
 
 * A change that takes written data away from a path, keeps a service off it, or changes its scope, has a risk.
 * A change that leaves mounts, placement and replicas as they are has none, unless a database gets an earlier image.
+* Until a database's new image has run, a further one is compared with the last that did, and with its mounts.
 """
 
 import math
@@ -40,7 +41,8 @@ class Refusals:
         before, self._asked[spec.name] = self._asked.get(spec.name), spec
         keeps_mounts = stable is None or stable.task.container.mounts == spec.task.container.mounts
         is_same = before is not None and _placed(before) == _placed(spec)
-        self._are_ordinary.append(not is_new and is_same and keeps_mounts)
+        ran = _sources(self._last_to_run(before or spec, spec))
+        self._are_ordinary.append(not is_new and is_same and keeps_mounts and ran == _sources(spec))
         if before is not None and before.task.container.image != spec.task.container.image:
             self._with_other_image.add(spec.name)
         for mount in before.task.container.mounts if before else ():
@@ -48,10 +50,17 @@ class Refusals:
                 continue  # by ADR 79, only its bindings outlive a service, and a file server's volume has none
             if undoes_failure and mount.target not in targets:
                 continue  # the update that is rolled back has added this mount
+            if not is_new and mount.source != ran.get(mount.target) == _sources(spec).get(mount.target):
+                continue  # it goes back from a mount that it has not used
             for data in self._written(before, mount):
                 if is_new and (spec.name, data, data.writes) in self._left:
                     continue  # it was told so once, and has not written since
                 self._harms += ((spec.name, each) for each in self._find_harms(before, spec, mount, data))
+
+    def _last_to_run(self, before: ServiceSpec, spec: ServiceSpec) -> ServiceSpec:
+        last = self.world.ledger.last_writers.get(spec.name, before)
+        is_skipped = before.task.container.image not in (last.task.container.image, spec.task.container.image)
+        return last if is_skipped and stack.is_server(spec) else before
 
     def _written(self, spec: ServiceSpec, mount: Mount) -> list[Data]:
         """List the data that the replicas of a service have written by a mount, and that still exists."""
@@ -70,7 +79,7 @@ class Refusals:
         return [e for e in found if e.is_reported and spec.name in e.writers and not e.may_leave]
 
     def _find_harms(self, before: ServiceSpec, spec: ServiceSpec, mount: Mount, data: Data) -> Iterator[str]:
-        sources = {each.target: each.source for each in spec.task.container.mounts}
+        sources = _sources(spec)
         if (path := data.writers[spec.name]) != mount.target and sources.get(path) == mount.source:
             return  # the data stays at the path at which it was last written
         if sources.get(mount.target) != mount.source:
@@ -111,6 +120,10 @@ class Refusals:
         ]
         if risks and is_of_specs and all(are_ordinary):
             raise InvariantViolation(f"an ordinary change has a risk: {risks[0].text}")
+
+
+def _sources(spec: ServiceSpec) -> dict[str, str]:
+    return {each.target: each.source for each in spec.task.container.mounts}
 
 
 def _placed(spec: ServiceSpec) -> tuple[object, ...]:

@@ -65,6 +65,7 @@ class Ledger:
         self.homes: dict[Place, Data] = {}
         self.held: dict[Mount, Held] = {}
         self.seen = world.seen
+        self.last_writers: dict[str, ServiceSpec] = {}  # by service: the spec of the last task that wrote
         self._meant: dict[tuple[str, str], Data] = {}  # by task and name
         self._waiting_ms: dict[str, float] = {}  # by service: since when one of its tasks has not run
         self._count = 0
@@ -135,6 +136,7 @@ class Ledger:
                 data = self._meant[container.task.id, at.place.source]
                 data.writes, data.is_set_aside = data.writes | {self._count}, False
                 data.writers[container.revision.spec.name] = path
+                self.last_writers[container.revision.spec.name] = container.revision.spec
                 self.world.write(container, at.place, self._count)
 
     def _home(self, place: Place) -> Data:
