@@ -211,7 +211,11 @@ def run_(host: Host, services: tuple[str, ...], own: bool, detach: bool) -> None
             if refused:
                 raise SomeFailedError
 
-    run(work)
+    try:
+        run(work)
+    except KeyboardInterrupt:
+        echo("\nThe backups that were requested continue; `covey backup ls` shows them.", err=True)
+        raise
 
 
 async def _wait_for_attempts(client: BackupClient, asked: Sequence[BackupSeries]) -> int:
@@ -236,7 +240,10 @@ async def _wait_for_attempts(client: BackupClient, asked: Sequence[BackupSeries]
                 print_notes(["the cluster's last image was removed meanwhile, so no images were saved"])
             elif now is None or now.failures:
                 failed += 1
-                gone = f"{slot_name(before.source)} no longer uses that data, or its backups were disabled"
+                gone = (
+                    f"{slot_name(before.source)} no longer uses that data, or its backups were disabled; "
+                    "`covey backup ls` shows whether this one was made"
+                )
                 print_error(f"{source_text(before.source)}: {gone if now is None else now.error}")
             elif now.skipped:
                 print_notes(_skip_notes(now))

@@ -11,13 +11,14 @@ from covey.model.chosen_backups import best_backup_ns
 from covey.model.objects import Advice, BackupSeries, Binding, Cluster, Node, Service, Task, Volume
 from covey.model.specs import ServiceSpec
 from covey.model.standbys import is_complete
-from covey.model.states import AdviceKind, NodeState, VolumeState
+from covey.model.states import AdviceKind, NodeState, VolumeFault, VolumeState
 from covey.model.stored_objects import StoredObjects
 from covey.model.updates.stable_revision import stable_revision
 from covey.model.volume_history import VolumeHistory
 from covey.model.volumes import has_members, is_folder
 
 from .bindings import bound_mounts, counts_as_written, slots_of, written_mounts
+from .related import related
 
 
 class VolumeBackups(NamedTuple):
@@ -189,8 +190,19 @@ def for_slot(view: StoredObjects, advice: Advice, service: Service, place: str) 
     return replace(advice, service=service.name, slot=place[:12] if has_several else "")
 
 
+def is_copy(volume: Volume) -> bool:
+    """Tell whether a directory has or had data."""
+    return volume.is_written or volume.fault is VolumeFault.GONE_BACK
+
+
 def for_writer(view: StoredObjects, advice: Advice, volume: Volume) -> Advice:
-    """Make an advice about the copies of a volume one of `covey restore`, if a slot has that volume."""
+    """Make an advice about the copies of a volume one of `covey restore`, if a slot has that volume.
+
+    A directory without writes is no copy, so only `covey volume use` takes it.
+    """
+    there = related(view).volumes_at(advice.node_id, advice.volume) if advice.kind is AdviceKind.USE else ()
+    if there and not any(map(is_copy, there)):
+        return advice
     slots = writing_slots(view, volume) if volume.id and not is_folder(volume.name) else ()
     return for_slot(view, advice, slots[0][0], str(slots[0][1])) if slots else advice
 

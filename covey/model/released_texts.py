@@ -43,6 +43,11 @@ def node_reason(status: NodeStatus) -> str:
     return status.reason or _NODE_MESSAGES.get(status.message, "")
 
 
+def has_left(node: Node) -> bool:
+    """Tell whether a node has left the cluster. It has stopped its tasks, and its host can only join as a new node."""
+    return node_reason(node.status) == NodeReason.LEFT
+
+
 def firewall_problems(node: Node) -> list[str]:
     """Return what a node says of its firewall. Agents send that among their other remarks, after a fixed beginning."""
     remarks = (each.partition(": ") for each in node.description.networking.remarks)

@@ -21,8 +21,7 @@ from covey.model.nodes.refused_nodes import CLONE_REMEDY, LOSS_REMEDIES, clone_c
 from covey.model.objects import Advice, AuditSummary, ClusterImage, Node, Revision, Volume
 from covey.model.problem import ClusterProblem, ProblemKind, ProblemSeverity
 from covey.model.quantity import age, data_size, duration_text
-from covey.model.reasons import NodeReason
-from covey.model.released_texts import node_reason
+from covey.model.released_texts import has_left
 from covey.model.states import AdviceKind, Availability, NodeRole, NodeState, VolumeState
 from covey.model.updates.stable_revision import stable_revision
 from covey.wording.advice import advice_command
@@ -42,8 +41,8 @@ def down(facts: ProblemFacts) -> Iterator[ClusterProblem]:
     ahead = {node.id for node in nodes_ahead(facts.down.values(), facts.cluster.epoch)}
     names = Counter(node_name(node).lower() for node in facts.nodes) if facts.down else Counter[str]()
     for node in facts.down.values():
-        name, has_left = node_name(node), node_reason(node.status) == NodeReason.LEFT
-        is_meant = has_left or node.spec.availability is Availability.DRAIN
+        name = node_name(node)
+        is_meant = has_left(node) or node.spec.availability is Availability.DRAIN
         word = name if names[name.lower()] == 1 else node.id
         silence = ProblemKind.MASS_SILENCE if node.status.keeps_tasks else ""
         yield ClusterProblem(
@@ -52,13 +51,24 @@ def down(facts: ProblemFacts) -> Iterator[ClusterProblem]:
             ProblemSeverity.ADVICE if is_meant else ProblemSeverity.CRITICAL,
             f"Node {name} is down",
             node.status.message,
-            (_JOIN_AGAIN if has_left else _START_AGAIN)
-            + _last_standbys(facts, node)
-            + _if_lost(facts, node, word),
+            _way_back(facts, node) + _last_standbys(facts, node) + _if_lost(facts, node, word),
             began_at_ns=_down_since(node),
             caused_by=ProblemKind.LOG_LOST if node.id in ahead else silence,
             node_id=node.id,
         )
+
+
+def _way_back(facts: ProblemFacts, node: Node) -> str:
+    if not has_left(node):
+        return _START_AGAIN
+    others = (each for each in facts.nodes if each.id not in facts.down)
+    successor = next((each for each in others if node_name(each) == node_name(node)), None)
+    if successor is None:
+        return _JOIN_AGAIN
+    return (
+        f"if its host has joined again as node {successor.id}, `covey service why` says how each service gets its "
+        "files there. "
+    )
 
 
 def _last_standbys(facts: ProblemFacts, node: Node) -> str:

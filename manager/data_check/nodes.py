@@ -6,6 +6,7 @@ from covey.derived.bindings import binding_for, bound_mounts, slots_of
 from covey.derived.known_copies import KnownCopies, KnownCopy, is_out_of_reach
 from covey.model.node_names import NodeNames
 from covey.model.objects import Advice, Binding, Node, Task, Volume
+from covey.model.released_texts import has_left
 from covey.model.risks import Risk, RiskKind
 from covey.model.specs import ServiceSpec
 from covey.model.states import AdviceKind, NodeState
@@ -54,10 +55,14 @@ def _lost_volume(known: KnownCopies, view: View, node: Node, volume: Volume) -> 
             view, volume, binding_for(view, spec, task, volume.name), spec
         ):
             continue
-        remedy = f"start {names.shown(node.id)} again instead, which loses nothing"
+        remedy = f"{'join' if has_left(node) else 'start'} {names.shown(node.id)} again instead, which loses nothing"
         if node.status.state is NodeState.READY:
             move = advice_text(Advice(AdviceKind.MOVE, volume=volume.name, source=node.id), names)
             remedy = f"first {'copy the folder to another node' if is_folder(volume.name) else move}"
+        elif has_left(node) and (twin := known.twin_of(volume)) is not None:
+            remedy = (
+                f"first {advice_text(Advice(AdviceKind.USE, volume=volume.name, node_id=twin.home), names)}"
+            )
         elif restore := restore_text(known, spec, task.slot, volume):
             remedy += f"; if it is lost for good, {restore}"
         empty = advice_text(Advice(AdviceKind.START_EMPTY, spec.name), names)

@@ -13,6 +13,7 @@ from covey.derived.lost_data import is_lost_node
 from covey.model.names import listed, node_name
 from covey.model.nodes.conditions import LACKING_SPACE
 from covey.model.objects import Advice, BackupSeries, Node, Service, SpareCopy, Volume
+from covey.model.released_texts import has_left
 from covey.model.states import AdviceKind
 from covey.model.volume_history import VolumeHistory
 from covey.model.volume_states import has_directory
@@ -143,8 +144,12 @@ class LeftBehind:
         if removed := self.removed_later():
             yield self.removed_text(removed)
         yield from self._better_warnings()
-        for name in map(node_name, self._down_homes()):
-            yield from (down_text(name), cut_off_text(name))
+        for node in self._down_homes():
+            name, lost = node_name(node), (each for each in self._replaced() if each.home == node.id)
+            if not has_left(node):
+                yield from (down_text(name), cut_off_text(name))
+            elif not all(map(self._known.twin_of, lost)):
+                yield f"node {name} has left. If you can join its host again, do that instead: it loses nothing"
 
     def steps(self, equal_at: Mapping[str, int]) -> Iterator[str]:
         """Say which writes are given up. `equal_at` has the times of the standbys."""

@@ -356,13 +356,17 @@ class RestoreChoice:
     def _steps(self, part: Part, now_ns: int) -> Iterator[str]:
         node = node_name(part.node)
         if isinstance(part, SwitchPart):
-            names, moment = part.move.volumes, moment_text(KnownCopy(at_ns=part.move.equal_at_ns), now_ns)
-            yield f"switch volume {listed(names)} to the standby on node {node}, of {moment}"
+            moment = moment_text(KnownCopy(at_ns=part.move.equal_at_ns), now_ns)
+            yield f"switch volume {listed(part.move.volumes)} to the standby on node {node}, of {moment}"
         else:
             yield from (self._files_step(each, node, now_ns) for each in part.files)
-        for series, backup in part.plan.chosen if isinstance(part, WritePart) else ():
-            moment = moment_text(KnownCopy(at_ns=backup.at_ns), now_ns)
-            yield f"restore {source_text(series.source)} on node {node}, from backup {backup.id} of {moment}"
+        if isinstance(part, WritePart):
+            names = {each.chosen.series.name: each.name for each in part.plan.volumes if each.chosen}
+            for series, backup in part.plan.chosen:
+                name, what = names.get(series.name, ""), source_text(series.source)
+                what += f" to volume {name}" if name != series.source.volume else ""
+                moment = moment_text(KnownCopy(at_ns=backup.at_ns), now_ns)
+                yield f"restore {what} on node {node}, from backup {backup.id} of {moment}"
 
     def _files_step(self, files: CopyFiles, node: str, now_ns: int) -> str:
         source, entry = name_of_node(self._view, files.node_id), files.entry

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from covey.model.names import node_name
 from covey.model.objects import Node, Revision, Service, Task
+from covey.model.released_texts import has_left
 from covey.model.services.dependencies import with_wait
 from covey.model.services.service_counts import count_tasks
 from covey.model.specs import ServiceSpec
@@ -82,7 +83,8 @@ def down_nodes(view: View) -> dict[str, str]:
 
 def removal_warnings(view: View, service: Service) -> list[str]:
     """Name the nodes that are down, and may go on running a service that is removed. Say that its maintenance ends."""
-    found = may_still_run(service.name, view.find(Task, BY_SERVICE, service.id), down_nodes(view))
+    silent = {e.id: node_name(e) for e in view.find(Node, BY_STATE, NodeState.DOWN) if not has_left(e)}
+    found = may_still_run(service.name, view.find(Task, BY_SERVICE, service.id), silent)
     if service.maintenance is None:
         return found
     return [

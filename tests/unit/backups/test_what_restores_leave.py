@@ -8,9 +8,14 @@ from covey.derived.copy_advice import survivors
 from covey.derived.known_copies import KnownCopies
 from covey.errors import Corrupt, FailedPrecondition
 from covey.model.assignments import ReportedTrash, TrashReport
+from covey.model.backups import Backup, SeriesEntry
 from covey.model.nodes.conditions import DISK_NEARLY_FULL
-from covey.model.objects import NodeCondition, SpareCopy
+from covey.model.objects import BackupSource, NodeCondition, SpareCopy
+from covey.model.project_data import kept_volume_name
 from covey.model.service_restores import ServiceRestorePlan
+from covey.model.specs import Mount
+from covey.model.states import MountKind
+from covey.model.volumes import ANONYMOUS_LABEL
 from covey.wording.giving_up import cut_off_text, down_text
 from manager.store.draft import Draft
 from manager.volumes.restores import check_not_restoring
@@ -67,6 +72,19 @@ async def test_the_last_files_of_a_removed_volume_are_not_passed_over() -> None:
     ]
     await cluster.command("db", *copies_in(str(raised.value)))
     assert cluster.serving()[1:] == NEW[1:]
+
+
+async def test_the_backup_of_an_anonymous_volume_is_found_after_down_and_up() -> None:
+    cluster, old, new = RestoringCluster(), "x" * 25, "y" * 25
+    name = kept_volume_name("db", "/files", "1")
+    kept = Mount(MountKind.VOLUME, name, "/files", labels={ANONYMOUS_LABEL: ""})
+    cluster.deploy("db", "", kept, id=new)
+    cluster.settle()
+    old, new = (name.replace("{{.Task.Slot}}", "1").replace("{{.Service.ID}}", e) for e in (old, new))
+    source, backup = BackupSource("db", "1", volume=old), Backup("0123abcd", cluster.now_ns(), path="/files")
+    cluster.listed = [SeriesEntry("earlier", source, backups=(backup,))]
+    await cluster.command("db", "backup", only_plan=True)
+    assert any(f"restore volume {old} of db.1 to volume {new} on" in each for each in cluster.shown.steps)
 
 
 async def test_a_named_backup_is_compared_with_the_standby() -> None:
