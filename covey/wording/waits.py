@@ -12,6 +12,7 @@ from covey.model.names import listed, node_name
 from covey.model.objects import Advice, MissingData, Node, Task, Volume
 from covey.model.quantity import duration_text
 from covey.model.reasons import TaskReason
+from covey.model.released_texts import has_left
 from covey.model.specs import FOREVER_NS
 from covey.model.standbys import is_restarting
 from covey.model.states import AdviceKind, NodeState, OperationKind, VolumeFault
@@ -172,7 +173,8 @@ class WaitTexts:
             advice = Advice(AdviceKind.USE, volume=volume.name, node_id=twin.home)
             use = advice_text(for_writer(self._waits.view, advice, volume), names)
             return f"its latest files are on another node too, as after a host has joined again; {use}"
-        start = f"upgrade {name}, whose release is too old" if is_refused(node) else f"start {name} again"
+        again = f"{'join' if has_left(node) else 'start'} {name} again"
+        start = f"upgrade {name}, whose release is too old" if is_refused(node) else again
         lost = f"{start}, which loses nothing; if {name} is lost for good, "
         if is_folder(volume.name):
             dump = folder_dump_text(self._known, self._waits.in_force, task.slot, volume)

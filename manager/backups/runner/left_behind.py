@@ -133,7 +133,13 @@ class LeftBehind:
     # --- the present files ---
 
     def _replaced(self) -> list[Volume]:
-        return [each for each in self._slot.bound if each.name in self._taken and each.is_written]
+        found = (each for each in self._slot.bound if each.name in self._taken and each.is_written)
+        return [each for each in found if not self._is_brought(each)]
+
+    def _is_brought(self, volume: Volume) -> bool:
+        """Tell whether the copy is the volume itself, on its host that has left and joined again."""
+        home, twin = self._view.get(Node, volume.home), self._known.twin_of(volume)
+        return bool(home and has_left(home) and twin and twin.id == self._taken[volume.name].id)
 
     def _down_homes(self) -> list[Node]:
         homes = (self._view.get(Node, id) for id in dict.fromkeys(each.home for each in self._replaced()))
@@ -145,11 +151,11 @@ class LeftBehind:
             yield self.removed_text(removed)
         yield from self._better_warnings()
         for node in self._down_homes():
-            name, lost = node_name(node), (each for each in self._replaced() if each.home == node.id)
-            if not has_left(node):
-                yield from (down_text(name), cut_off_text(name))
-            elif not all(map(self._known.twin_of, lost)):
+            name = node_name(node)
+            if has_left(node):
                 yield f"node {name} has left. If you can join its host again, do that instead: it loses nothing"
+            else:
+                yield from (down_text(name), cut_off_text(name))
 
     def steps(self, equal_at: Mapping[str, int]) -> Iterator[str]:
         """Say which writes are given up. `equal_at` has the times of the standbys."""
@@ -160,7 +166,7 @@ class LeftBehind:
             yield f"give up {writes_after(min(moments), *down)}"
         elif moments:
             yield "give up the writes that this copy lacks"
-        for name in map(node_name, homes):
+        for name in (node_name(each) for each in homes if not has_left(each)):
             yield f"if {name} returns, stop its tasks, and keep its files in the trash as a copy to go back to"
 
 

@@ -41,10 +41,15 @@ from .slot_copies import (
     copies_of,
     find_slots,
     is_lost,
+    is_renewed,
     listed_copies,
     only_slot,
     series_of,
     slot_data,
+)
+
+_EARLIER_FILES = (
+    "Later files may still be in such a volume (`covey volume ls`), or in the trash (`covey trash ls`)"
 )
 
 
@@ -223,6 +228,11 @@ class RestoreChoice:
             return str(refusal)
         if self._backups:
             return ""
+        if any(is_renewed(slot, each) for each in series_of(self._view, slot, self._found)):
+            return (
+                f"the backups of {slot.target.shown} are of its earlier anonymous volumes; to restore one, name it: "
+                f"covey restore {self._query.name} --from COPY. {_EARLIER_FILES}"
+            )
         if self._found or any(copies_of(self._known, slot, name) for name in slot.volumes):
             return f"{slot.target.shown} has no backup to go on from; name another copy with --from"
         return f"no copy of the data of {slot.target.shown} is known; `covey backup ls` and `covey trash ls` list all"
@@ -307,6 +317,9 @@ class RestoreChoice:
                 f"--into {query.into} " if query.into else "",
             )
             planner.warnings += left_out_warnings(others, live, chosen, into)
+        earlier = (each.series.source.volume for each in chosen if is_renewed(slot, each.series))
+        if any(e.kind not in BACKUP_KINDS for name in earlier for e in self._known.of_volume(name)):
+            planner.warnings.append(f"this backup is of an earlier anonymous volume. {_EARLIER_FILES}")
         planner.warnings += password_warnings(view, plan)
 
     @property

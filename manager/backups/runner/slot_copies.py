@@ -22,7 +22,7 @@ from covey.model.backups import Backup, SeriesEntry, slot_name
 from covey.model.names import listed
 from covey.model.node_names import NodeNames
 from covey.model.objects import Node, Service, SpareCopy, Task, Volume
-from covey.model.project_data import is_kept_name, kept_volumes
+from covey.model.project_data import is_kept_name
 from covey.model.service_restores import BACKUP, STANDBY, ListedCopy
 from covey.model.services.slot_key import is_global_place
 from covey.model.states import VolumeFault, VolumeState
@@ -229,17 +229,19 @@ def best_backups(
     if best := best_series(view, volumes, found):
         return choose_backups(usable, [each.name for each in best])
     shown = [slot.target.shown]  # its volumes are new, or it has none
-    own = (each for each in usable if is_meant(each, *shown) and each.backups)
-    others = [each for each in own if each.source.volume in ("", *names) or _is_renewed(slot, each)]
+    others = [e for e in usable if is_meant(e, *shown) and e.backups and e.source.volume in ("", *names)]
     if not others or (volumes and len(names) < len(slot.volumes)):
         return []
     return choose_backups(without_earlier_series(view, [*others, *_beside(usable, others)], shown), shown)
 
 
-def _is_renewed(slot: SlotData, series: SeriesEntry) -> bool:
-    """Tell whether a series is of an anonymous volume that a project had at this path before `down` and `up`."""
-    is_anonymous = is_kept_name(slot.service.name, series.source.volume)
-    return is_anonymous and series.backups[-1].path in kept_volumes(slot.target.spec)
+def is_renewed(slot: SlotData, series: SeriesEntry) -> bool:
+    """Tell whether a series is of an anonymous volume that a project had before `down` and `up`.
+
+    The slot's copies do not include that volume, so nothing tells whether its backup is the best one.
+    """
+    name = series.source.volume
+    return bool(series.backups) and name not in slot.volumes and is_kept_name(slot.service.name, name)
 
 
 def _beside(all_series: Sequence[SeriesEntry], some: Sequence[SeriesEntry]) -> list[SeriesEntry]:

@@ -192,7 +192,8 @@ class FilesWorld(OperatorWorld):
             return
         self.tables, self._committed_ms = tables, self.clock.now_ms
         volume_invariants.check_commit(commit, tables)
-        for change in commit.changes:
+        # A reader may follow a writer that the same commit assigns.
+        for change in sorted(commit.changes, key=lambda each: self._is_reader(each.after)):
             before, after = change.before, change.after
             if isinstance(after, Service) and (before is None or before.revision_id != after.revision_id):
                 trial = after.trial if before and not before.trial else None
@@ -207,6 +208,11 @@ class FilesWorld(OperatorWorld):
                 self.ledger.on_node_removal(self.host_of(before.id))
             elif isinstance(after, Task) and _is_assigned(after) and not (before and _is_assigned(before)):
                 self.ledger.on_assignment(self.container_of(after))
+
+    def _is_reader(self, task: object) -> bool:
+        if not (isinstance(task, Task) and _is_assigned(task)):
+            return False
+        return all(each.read_only for each in self.container_of(task).revision.spec.task.container.mounts)
 
     def _has_joined_again(self, node: str) -> bool:
         return any(e.name != node and self.host_of(e.name) == self.host_of(node) for e in self.agents)

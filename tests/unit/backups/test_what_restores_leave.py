@@ -74,17 +74,28 @@ async def test_the_last_files_of_a_removed_volume_are_not_passed_over() -> None:
     assert cluster.serving()[1:] == NEW[1:]
 
 
-async def test_the_backup_of_an_anonymous_volume_is_found_after_down_and_up() -> None:
-    cluster, old, new = RestoringCluster(), "x" * 25, "y" * 25
+@pytest.mark.parametrize("copies", [(), ("backup",)])
+async def test_after_down_and_up_the_backup_of_an_anonymous_volume_has_to_be_named(copies) -> None:
+    """The earlier volume has later files."""
+    cluster, ids = RestoringCluster(), ("x" * 25, "y" * 25)
     name = kept_volume_name("db", "/files", "1")
     kept = Mount(MountKind.VOLUME, name, "/files", labels={ANONYMOUS_LABEL: ""})
-    cluster.deploy("db", "", kept, id=new)
-    cluster.settle()
-    old, new = (name.replace("{{.Task.Slot}}", "1").replace("{{.Service.ID}}", e) for e in (old, new))
+    old, new = (name.replace("{{.Task.Slot}}", "1").replace("{{.Service.ID}}", each) for each in ids)
+    cluster.deploy("db", "", kept, id=ids[0])
+    cluster.run(3)
     source, backup = BackupSource("db", "1", volume=old), Backup("0123abcd", cluster.now_ns(), path="/files")
     cluster.listed = [SeriesEntry("earlier", source, backups=(backup,))]
-    await cluster.command("db", "backup", only_plan=True)
+    cluster.remove(ids[0])
+    cluster.run(3)
+    cluster.writes = lambda task, each: False
+    cluster.deploy("db", "", kept, id=ids[1])
+    cluster.run(3)
+    with pytest.raises(FailedPrecondition, match=r"earlier anonymous volumes; .* --from COPY\. Later files"):
+        await cluster.command("db", *copies)
+    assert [each.name for each in cluster.shown.copies] == ["0123abcd"]
+    await cluster.command("db", "0123abcd", only_plan=True)
     assert any(f"restore volume {old} of db.1 to volume {new} on" in each for each in cluster.shown.steps)
+    assert any("Later files" in each for each in cluster.shown.warnings)
 
 
 async def test_a_named_backup_is_compared_with_the_standby() -> None:

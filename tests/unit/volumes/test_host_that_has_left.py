@@ -48,6 +48,7 @@ def test_only_a_written_volume_is_offered_to_covey_restore() -> None:
 def test_the_advice_fits_the_step_that_is_next(joins: bool, of_status: str, of_removal: str) -> None:
     cluster = after_leaving(joins=joins)
     assert of_status in remedies(cluster)
+    assert "start c again" not in remedies(cluster)
     assert removal_warnings(cluster.tables, cluster.tables.get(Service, "svc-db")) == []
     (risk,) = risks(cluster, lambda: cluster.write(lambda draft: remove_node(draft, "c", force=False)))
     assert of_removal in risk.text
@@ -56,5 +57,5 @@ def test_the_advice_fits_the_step_that_is_next(joins: bool, of_status: str, of_r
 async def test_a_restore_from_the_same_host_has_no_warning() -> None:
     cluster = after_leaving()
     await cluster.command("db", "a", only_plan=True)
-    assert cluster.shown.steps
+    assert [each.split()[0] for each in cluster.shown.steps] == ["restore", "start"]
     assert cluster.shown.warnings == ()
