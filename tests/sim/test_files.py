@@ -48,6 +48,8 @@ def test_each_task_runs_with_its_own_files_or_waits() -> None:
         1496741,
         1496818,
         1497257,
+        1498102,
+        1498437,
     ],
 )
 def test_a_seed_that_once_failed(seed: int) -> None:

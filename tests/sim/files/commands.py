@@ -139,6 +139,15 @@ def lift_constraints(world: "FilesWorld") -> bool:
     return _send_update(world, service, spec)
 
 
+def run_one_replica(world: "FilesWorld") -> bool:
+    """Follow the hint of a second database server, which holds up the update of its service."""
+    told = {each.service_id for each in world.wanted_tasks() if "hint: run one replica" in each.status.err}
+    if (service := _choose(world, lambda each: each.id in told)) is None:
+        return False
+    spec = inspect(world.tables, service).spec
+    return _send_update(world, service, replace(spec, mode=replace(spec.mode, replicas=1)), scale=True)
+
+
 def restart(world: "FilesWorld") -> bool:
     if (service := _choose(world, lambda each: not each.stopped)) is None:
         return False

@@ -10,10 +10,11 @@ import pytest
 from msgspec.structs import replace
 
 from covey import errors, limits
-from covey.model.objects import Cluster, Node, Service, Task
+from covey.model.objects import Cluster, Node, Release, Service, Task
 from covey.model.risks import Risk
 from covey.model.specs import FOREVER_NS, DataWait, Mount, ServiceSpec
 from covey.model.states import NodeState, TaskState, UpdateState
+from covey.model.updates.releases import is_unfit, numbered
 from covey.model.volumes import volume_name
 from covey.wire.method import Method
 from manager.store.draft import Draft
@@ -116,7 +117,7 @@ class FilesWorld(OperatorWorld):
         self.pause(100)
         while any(map(self._do, commands.MENDS)):
             self.pause(100)
-        advice.end_all_waits(self, commands.lift_constraints)
+        advice.end_all_waits(self, lambda e: commands.lift_constraints(e) or commands.run_one_replica(e))
 
     def _do(self, command: commands.Command) -> bool:
         had_use = command(self)
@@ -199,7 +200,7 @@ class FilesWorld(OperatorWorld):
                 trial = after.trial if before and not before.trial else None
                 stable = trial and self.history.revisions[trial.stable_revision_id].spec
                 is_rollback = bool(self.history.revisions[after.revision_id].restores)
-                undoes = is_rollback and before.update_status.state is not UpdateState.COMPLETED
+                undoes = is_rollback and self._has_failed(before)
                 self.refusals.on_change(
                     self._spec_of(after), is_new=before is None, undoes_failure=undoes, stable=stable
                 )
@@ -208,6 +209,12 @@ class FilesWorld(OperatorWorld):
                 self.ledger.on_node_removal(self.host_of(before.id))
             elif isinstance(after, Task) and _is_assigned(after) and not (before and _is_assigned(before)):
                 self.ledger.on_assignment(self.container_of(after))
+
+    def _has_failed(self, service: Service) -> bool:
+        """Whether its last update has not completed, or belongs to a deploy that has failed."""
+        failed = {each.number for each in numbered(self.tables.all(Release)) if is_unfit(each)}
+        deploy = self.history.revisions[service.revision_id].deploy
+        return service.update_status.state is not UpdateState.COMPLETED or deploy in failed
 
     def _is_reader(self, task: object) -> bool:
         if not (isinstance(task, Task) and _is_assigned(task)):
