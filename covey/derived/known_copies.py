@@ -36,7 +36,7 @@ from covey.model.volume_states import has_directory
 from covey.model.volumes import is_folder
 
 from .copy_ranking import BACKUP_KINDS, UNDER_WAY, CopyKind, KnownCopy, best_first, with_cover
-from .lost_data import for_writer, is_copy, recover_advice, volumes_of_slot, writing_slots
+from .lost_data import for_writer, has_had_data, recover_advice, volumes_of_slot, writing_slots
 from .related import related
 
 __all__ = [
@@ -103,7 +103,7 @@ class KnownCopies:
         """List all copies of the volumes with this name, the best first."""
         if name not in self._lists:
             volumes, current = self._volumes.get(name, ()), self._by_id(name)
-            written = list(filter(is_copy, volumes))
+            written = list(filter(has_had_data, volumes))
             found = (
                 *(self._current(each) for each in written if each.id in current),
                 *(self._old(each) for each in written if each.id not in current and has_directory(each)),

@@ -190,7 +190,7 @@ def for_slot(view: StoredObjects, advice: Advice, service: Service, place: str) 
     return replace(advice, service=service.name, slot=place[:12] if has_several else "")
 
 
-def is_copy(volume: Volume) -> bool:
+def has_had_data(volume: Volume) -> bool:
     """Tell whether a directory has or had data."""
     return volume.is_written or volume.fault is VolumeFault.GONE_BACK
 
@@ -201,7 +201,7 @@ def for_writer(view: StoredObjects, advice: Advice, volume: Volume) -> Advice:
     A directory without writes is no copy, so only `covey volume use` takes it.
     """
     there = related(view).volumes_at(advice.node_id, advice.volume) if advice.kind is AdviceKind.USE else ()
-    if there and not any(map(is_copy, there)):
+    if there and not any(map(has_had_data, there)):
         return advice
     slots = writing_slots(view, volume) if volume.id and not is_folder(volume.name) else ()
     return for_slot(view, advice, slots[0][0], str(slots[0][1])) if slots else advice

@@ -1,8 +1,9 @@
-"""Tells people that a node which is down may still run what they have stopped or removed."""
+"""Tells people what a node that is down may still run, and how it comes back."""
 
 from collections.abc import Iterable, Mapping
 
-from covey.model.objects import Task
+from covey.model.objects import Node, Task
+from covey.model.released_texts import has_left
 from covey.model.states import TaskState
 
 
@@ -15,6 +16,11 @@ def may_still_run(name: str, tasks: Iterable[Task], down_nodes: Mapping[str, str
 def down_warning(node: str, what: str) -> str:
     """Return the warning for one node."""
     return f"node {node} is down, so {what} may still run there; it stops when {node} is back"
+
+
+def bring_back_text(node: Node, name: str) -> str:
+    """Say what brings back a node that is shown as `name`."""
+    return f"{'join' if has_left(node) else 'start'} {name} again"
 
 
 def _may_run(task: Task) -> bool:

@@ -12,7 +12,6 @@ from covey.model.names import listed, node_name
 from covey.model.objects import Advice, MissingData, Node, Task, Volume
 from covey.model.quantity import duration_text
 from covey.model.reasons import TaskReason
-from covey.model.released_texts import has_left
 from covey.model.specs import FOREVER_NS
 from covey.model.standbys import is_restarting
 from covey.model.states import AdviceKind, NodeState, OperationKind, VolumeFault
@@ -20,6 +19,7 @@ from covey.model.volumes import is_folder
 from covey.supported_releases import is_refused
 
 from .advice import advice_command, advice_text, hint_text
+from .down_nodes import bring_back_text
 from .ways_back import REPLACE_MEMBER, folder_dump_text, restore_text, ways_text
 
 _FAULTS = {
@@ -173,7 +173,7 @@ class WaitTexts:
             advice = Advice(AdviceKind.USE, volume=volume.name, node_id=twin.home)
             use = advice_text(for_writer(self._waits.view, advice, volume), names)
             return f"its latest files are on another node too, as after a host has joined again; {use}"
-        again = f"{'join' if has_left(node) else 'start'} {name} again"
+        again = bring_back_text(node, name)
         start = f"upgrade {name}, whose release is too old" if is_refused(node) else again
         lost = f"{start}, which loses nothing; if {name} is lost for good, "
         if is_folder(volume.name):

@@ -14,6 +14,7 @@ from covey.model.updates.stable_revision import stable_revision
 from covey.model.volume_states import has_directory
 from covey.model.volumes import is_folder
 from covey.wording.advice import advice_text
+from covey.wording.down_nodes import bring_back_text
 from covey.wording.ways_back import copy_name, restore_text, way_back
 from manager.store.draft import Draft
 from manager.store.view import BY_BOUND, BY_NODE, View
@@ -55,7 +56,7 @@ def _lost_volume(known: KnownCopies, view: View, node: Node, volume: Volume) -> 
             view, volume, binding_for(view, spec, task, volume.name), spec
         ):
             continue
-        remedy = f"{'join' if has_left(node) else 'start'} {names.shown(node.id)} again instead, which loses nothing"
+        remedy = f"{bring_back_text(node, names.shown(node.id))} instead, which loses nothing"
         if node.status.state is NodeState.READY:
             move = advice_text(Advice(AdviceKind.MOVE, volume=volume.name, source=node.id), names)
             remedy = f"first {'copy the folder to another node' if is_folder(volume.name) else move}"

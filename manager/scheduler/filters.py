@@ -20,9 +20,9 @@ from covey.model.nodes.conditions import DEVICE_UNUSABLE, excluding
 from covey.model.objects import Node
 from covey.model.placement.constraint import Constraint
 from covey.model.quantity import memory_text
-from covey.model.released_texts import has_left
 from covey.model.specs import Platform
 from covey.model.states import Availability, NodeState
+from covey.wording.down_nodes import bring_back_text
 from manager.store.lookup import is_single_node, name_of_node
 
 from .demand import Demand, format_cpus, format_distinct
@@ -136,7 +136,7 @@ class ReadyFilter:
         inactive = next((h for h in nodes if h.node.status.state is NodeState.READY), None)
         if inactive is not None:
             return Reason(detail, f"covey node update --availability active {inactive.name}")
-        return Reason(detail, f"{'join' if has_left(nodes[0].node) else 'start'} {nodes[0].name} again")
+        return Reason(detail, bring_back_text(nodes[0].node, nodes[0].name))
 
     def _state_text(self, info: NodeInfo) -> str:
         state, availability = info.node.status.state, info.node.spec.availability

@@ -222,13 +222,14 @@ class RestoreChoice:
     def _select_backups(self, slot: SlotData, names: Sequence[str]) -> str:
         if self._unreadable:
             return f"the backups cannot be read: {self._unreadable}"
+        series = series_of(self._view, slot, self._found)
         try:
-            self._backups = best_backups(self._view, slot, series_of(self._view, slot, self._found), names)
+            self._backups = best_backups(self._view, slot, series, names)
         except Refused as refusal:  # the list helps to name one
             return str(refusal)
         if self._backups:
             return ""
-        if any(is_renewed(slot, each) for each in series_of(self._view, slot, self._found)):
+        if any(is_renewed(slot, each) for each in series):
             return (
                 f"the backups of {slot.target.shown} are of its earlier anonymous volumes; to restore one, name it: "
                 f"covey restore {self._query.name} --from COPY. {_EARLIER_FILES}"
