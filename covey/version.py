@@ -8,7 +8,7 @@ import re
 from contextlib import suppress
 from pathlib import Path
 
-RELEASE = "0.9.0.dev0"
+RELEASE = "0.9.0"
 _ARCHIVED = "$Format:%H$"  # `git archive` puts the commit here (.gitattributes)
 
 
